@@ -479,6 +479,7 @@ fn query_service(config: &Config, components: &Components, write: WriteService) 
         },
         memory_bytes_max: config.query.memory_max_mb << 20,
         buckets_max: config.query.max_select_buckets,
+        rename_forwarding: Duration::from_secs(config.write.rename_forwarding_secs),
         concurrent_max: match config.server.max_concurrent_queries {
             0 => config.chdb.pool_size * 2,
             limit => limit,

@@ -4,9 +4,10 @@ use hyper::StatusCode;
 use proto::v1::change_members_request::Change;
 use proto::v1::{
     ChangeMembersRequest, CompareRequest, Comparison, DrainRequest, ListedMember, MembersRequest,
-    NodeState, PeerStatus, RaftRole, StatusResponse,
+    NodeState, PeerStatus, RaftRole, StatusResponse, TableId,
 };
 use serde_json::{Value, json};
+use storage::{Database, Schema, TableName};
 
 use super::Answer;
 use super::error::HttpError;
@@ -164,21 +165,47 @@ async fn nodes(cluster: &Cluster) -> Result<Value, FeedError> {
 /// includes points in memory.
 async fn replicas(cluster: &Cluster, request: &Received) -> Result<Value, FeedError> {
     let parameters = &request.parameters;
+    let name = parameters.get("database").unwrap_or_default();
+    let stored = |schema: &Schema| {
+        schema
+            .database(name)
+            .map_or(name, Database::stored_name)
+            .to_string()
+    };
     let asked = CompareRequest {
-        database: parameters.get("database").unwrap_or_default().to_string(),
+        database: cluster.engine.with_schema(stored),
         flush: parameters.get("flush") == Some("true"),
     };
     let answer = cluster.replicator.clone().compare(asked).await;
     let answer = answer
         .map_err(|status| cluster.error_of(status))?
         .into_inner();
-    let peers: Vec<Value> = answer.peers.iter().map(comparison).collect();
+    let peers: Vec<Value> = cluster.engine.with_schema(|schema| {
+        answer
+            .peers
+            .iter()
+            .map(|peer| comparison(peer, schema))
+            .collect()
+    });
     Ok(json!({ "schema_index": answer.schema_index, "peers": peers }))
 }
 
-fn comparison(peer: &Comparison) -> Value {
+/// The name by which users know a table; nodes compare tables by their stored names.
+fn current_name(id: TableId, schema: &Schema) -> TableName {
+    let stored = TableName {
+        database: id.database,
+        policy: id.policy,
+        measurement: id.measurement,
+    };
+    match schema.stored_database(&stored.database) {
+        Some(database) => database.current_name_of(&stored),
+        None => stored,
+    }
+}
+
+fn comparison(peer: &Comparison, schema: &Schema) -> Value {
     let days = peer.differing.iter().map(|day| {
-        let id = day.id.clone().unwrap_or_default();
+        let id = current_name(day.id.clone().unwrap_or_default(), schema);
         let date = chrono::DateTime::from_timestamp(day.day.saturating_mul(86_400), 0);
         json!({
             "database": id.database,

@@ -204,7 +204,7 @@ impl Wanted {
             wanted.as_deref().is_none_or(|wanted| wanted == name)
         };
         Ok(move |table: &Table| {
-            let name = &table.name;
+            let name = table.name();
             let is_named = is_or_any(&database, &name.database)
                 && is_or_any(&policy, &name.policy)
                 && is_or_any(&measurement, &name.measurement);

@@ -11,12 +11,12 @@ use super::error::HttpError;
 use super::ping::no_content;
 use super::request::{Parameters, Received};
 use super::target::Target;
-use node::auth::{Identity, may_read, may_write};
+use node::auth::{Identity, may_read};
 use node::prometheus::{
     ReadRequest, SymbolRequest, WriteRequest, answer, batch_of, decode, encode,
 };
 use node::statements::QueryService;
-use node::write::{WriteError, WriteService};
+use node::write::WriteService;
 
 /// Stores the samples of a remote write. NaN and infinite values are skipped, because an error would make Prometheus
 /// repeat the request for ever.
@@ -108,11 +108,7 @@ pub fn check_write(
     identity: &Identity,
     engine: &Engine,
 ) -> Result<Target, HttpError> {
-    let target = Target::of_database(parameters)?;
-    // Checked first, so that users without the privilege cannot find out whether a database exists.
-    may_write(identity, &target.database)?;
-    target.check_database(engine).map_err(WriteError::Storage)?;
-    Ok(target)
+    Target::of_database(parameters)?.for_write(identity, engine)
 }
 
 /// The source of a remote read.

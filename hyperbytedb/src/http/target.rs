@@ -1,9 +1,10 @@
 //! The target of a request: a database and one of its policies.
 
-use storage::{Engine, StorageError};
+use storage::Engine;
 
 use super::error::HttpError;
 use super::request::Parameters;
+use node::auth::{Identity, may_write};
 use node::write::WriteError;
 
 /// A database and, if the request names one, a policy.
@@ -59,10 +60,21 @@ impl Target {
         })
     }
 
+    /// Checks that a user may write to the target, and replaces the old name of a database by its current one.
+    ///
     /// # Errors
-    /// When the database does not exist.
-    pub fn check_database(&self, engine: &Engine) -> Result<(), StorageError> {
-        engine.with_schema(|schema| schema.database(&self.database).map(|_| ()))
+    /// When the user lacks the privilege, or the database does not exist.
+    pub fn for_write(self, identity: &Identity, engine: &Engine) -> Result<Self, HttpError> {
+        match engine.write_target(&self.database) {
+            Ok(database) if identity.writes(&database) => Ok(Self { database, ..self }),
+            found => {
+                // Checked first, so that users without the privilege cannot find out whether a database exists. It
+                // passes for an old name only if the request began before the rename.
+                may_write(identity, &self.database)?;
+                found.map_err(WriteError::Storage)?;
+                Ok(self)
+            }
+        }
     }
 }
 

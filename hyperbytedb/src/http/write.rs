@@ -11,7 +11,7 @@ use super::error::HttpError;
 use super::ping::no_content;
 use super::request::{Parameters, Received};
 use super::target::Target;
-use node::auth::{AuthError, Identity, may_write};
+use node::auth::{AuthError, Identity};
 use node::feed::Level;
 use node::layers::Authorize;
 use node::subscriber::PASSED;
@@ -43,10 +43,7 @@ pub fn check(
     identity: &Identity,
     engine: &Engine,
 ) -> Result<(Target, Precision, Level), HttpError> {
-    let target = Target::of_database(parameters)?;
-    // Checked first, so that users without the privilege cannot find out whether a database exists.
-    may_write(identity, &target.database)?;
-    target.check_database(engine).map_err(WriteError::Storage)?;
+    let target = Target::of_database(parameters)?.for_write(identity, engine)?;
     let precision = Precision::parse(parameters.get("precision").unwrap_or_default())
         .map_err(WriteError::Precision)?;
     let level = Consistency::check(parameters.get("consistency").unwrap_or_default())?;
@@ -77,10 +74,7 @@ pub fn check_v2(
 ) -> Result<(Target, Precision, Level), HttpError> {
     let precision = Precision::parse_v2(parameters.get("precision").unwrap_or_default())
         .map_err(WriteError::Precision)?;
-    let target = Target::of_bucket(parameters)?;
-    // Checked first, so that users without the privilege cannot find out whether a database exists.
-    may_write(identity, &target.database)?;
-    target.check_database(engine).map_err(WriteError::Storage)?;
+    let target = Target::of_bucket(parameters)?.for_write(identity, engine)?;
     let level = Consistency::check(parameters.get("consistency").unwrap_or_default())?;
     Ok((target, precision, level))
 }
@@ -106,13 +100,18 @@ async fn store(
         }
         false => Origin::Local,
     };
+    let database = match (origin, request.parameters.get("db")) {
+        // A migration is not forwarded to a renamed database.
+        (Origin::Imported, Some(given)) => given.to_string(),
+        _ => target.database,
+    };
     let service = service.ready().await?;
     service
         .call(WriteRequest {
             identity: request.identity.clone(),
             origin,
             passed: passed.to_string(),
-            database: target.database,
+            database,
             policy: target.policy,
             precision,
             level,

@@ -8,13 +8,15 @@ use std::sync::mpsc::{Receiver, sync_channel};
 
 use bytes::Bytes;
 use clap::Args;
+use hyper::{Method, StatusCode};
 use influxql::quote_ident;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use storage::backup::{self, Manifest, verify_copy};
 use storage::{DirectoryLock, Engine, EngineConfig, LOCK_FILE, Privilege};
 use tempfile::TempDir;
 
 use super::backup::{key_of, names, read};
-use super::connection::Connection;
+use super::connection::{Connection, Session};
 use super::import::write_lines as bring_lines;
 use super::output::{Failed, Partly, bytes, count, ended, print, time, warn};
 use super::progress::Progress;
@@ -211,18 +213,7 @@ fn restore_database(restore: &Restore, database: &str, config: &Config) -> Resul
         return Err(format!("the backup has no database {database}").into());
     };
     let mut session = restore.connection.session()?;
-    let there = session.query(
-        "q=SHOW%20DATABASES&chunked=false".into(),
-        super::import::LIMIT,
-    )?;
-    let there: serde_json::Value = serde_json::from_slice(&there)?;
-    let values = there["results"][0]["series"][0]["values"].as_array();
-    if values.is_some_and(|values| values.iter().any(|row| row[0] == name)) {
-        return Err(format!(
-            "the node already has a database {name}; use --as to restore it under another name"
-        )
-        .into());
-    }
+    check_free(&mut session, name)?;
     // On the same file system as the backup, files can be linked instead of copied.
     let scratch = match &store {
         Store::Directory(root) => TempDir::new_in(root)?,
@@ -253,6 +244,40 @@ fn restore_database(restore: &Restore, database: &str, config: &Config) -> Resul
     }
 }
 
+/// Checks that no database of a node takes the writes to a name.
+fn check_free(session: &mut Session, name: &str) -> Result<(), Failed> {
+    let there = session.query(
+        "q=SHOW%20DATABASES&chunked=false".into(),
+        super::import::LIMIT,
+    )?;
+    let there: serde_json::Value = serde_json::from_slice(&there)?;
+    let values = there["results"][0]["series"][0]["values"].as_array();
+    if values.is_some_and(|values| values.iter().any(|row| row[0] == name)) {
+        return Err(format!(
+            "the node already has a database {name}; use --as to restore it under another name"
+        )
+        .into());
+    }
+    let path = format!("/write?db={}", utf8_percent_encode(name, NON_ALPHANUMERIC));
+    let probe = session.send(
+        Method::POST,
+        &path,
+        "text/plain",
+        Bytes::new(),
+        super::import::LIMIT,
+    )?;
+    let status = probe.status;
+    session.read_whole(probe.body)?;
+    if status == StatusCode::NO_CONTENT {
+        return Err(format!(
+            "{name} is the old name of a renamed database, which still takes its writes; use --as, or free the name \
+             with DROP DATABASE {}",
+            quote_ident(name)
+        ).into());
+    }
+    Ok(())
+}
+
 /// The privileges of users on a database, as statements for its new name.
 fn grants_of(manifest: &Manifest, database: &str, name: &str) -> Vec<String> {
     let users = manifest.users.iter();
@@ -278,13 +303,11 @@ fn keep_one(manifest: &mut Manifest, database: &str, name: &str) {
     manifest.users.clear();
     manifest.last_runs.clear();
     manifest.databases.retain(|own| own.name == database);
-    manifest.tables.retain(|own| own.name.database == database);
-    manifest.tombstones.retain(|(own, _)| own == database);
-    let databases = manifest.databases.iter_mut().map(|own| &mut own.name);
-    let tables = manifest.tables.iter_mut().map(|own| &mut own.name.database);
-    let tombstones = manifest.tombstones.iter_mut().map(|(own, _)| own);
-    for own in databases.chain(tables).chain(tombstones) {
-        *own = name.to_string();
+    for kept in &mut manifest.databases {
+        kept.set_name(name);
+        let stored = kept.stored_name();
+        manifest.tables.retain(|own| own.name.database == stored);
+        manifest.tombstones.retain(|(own, _)| own == stored);
     }
 }
 

@@ -68,6 +68,11 @@ pub enum Statement {
         id: u64,
         host: Option<String>,
     },
+    /// `ALTER DATABASE … RENAME TO …`, which InfluxDB does not have.
+    RenameDatabase {
+        from: String,
+        to: String,
+    },
     Revoke(Grant),
     Select(Box<SelectStatement>),
     SetPassword {
@@ -315,6 +320,8 @@ pub struct AlterMeasurement {
 pub enum MeasurementChange {
     /// `DROP FIELD …, …`: at least one.
     DropFields(Vec<String>),
+    /// `RENAME TO …`
+    Rename(String),
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]

@@ -65,24 +65,20 @@ pub fn cardinality(engine: &Engine, asked: &Asked<'_>) -> Result<Cardinality, St
         schema.database(asked.database)?;
         Ok::<_, StorageError>(schema.tables(Some(asked.database)))
     })?;
-    tables.retain(|table| {
-        asked
-            .policy
-            .is_none_or(|policy| table.name.policy == policy)
-    });
-    let mut sizes: BTreeMap<&str, usize> = BTreeMap::new();
+    tables.retain(|table| asked.policy.is_none_or(|policy| table.policy() == policy));
+    let mut sizes: BTreeMap<String, usize> = BTreeMap::new();
     for table in &tables {
-        *sizes.entry(&table.name.measurement).or_default() += table.series_count();
+        *sizes.entry(table.name().measurement.clone()).or_default() += table.series_count();
     }
     let series = sizes.values().sum();
-    let sizes = sizes.into_iter().map(|(name, series)| Measurement {
-        name: name.to_string(),
-        series,
-    });
+    let sizes = sizes
+        .into_iter()
+        .map(|(name, series)| Measurement { name, series });
     let mut measurements: Vec<Measurement> = sizes.collect();
     measurements.sort_by_key(|own| Reverse(own.series));
     measurements.truncate(asked.top);
-    let is_asked = |table: &&Arc<Table>| Some(table.name.measurement.as_str()) == asked.measurement;
+    let is_asked =
+        |table: &&Arc<Table>| Some(table.name().measurement.as_str()) == asked.measurement;
     let of_measurement: Vec<&Arc<Table>> = tables.iter().filter(is_asked).collect();
     let limit = |limit: usize| (limit > 0).then_some(limit);
     let (series_max, tag_values_max) = engine.series_limits();

@@ -48,7 +48,9 @@ fn tables(engine: &Engine, asked: &Asked) -> Result<(Database, Vec<TableName>), 
     let (database, mut tables) = engine.with_schema(|schema| {
         let database = schema.database(&asked.database)?.clone();
         let tables = schema.tables(Some(&asked.database)).into_iter();
-        let names: Vec<TableName> = tables.map(|table| table.name.clone()).collect();
+        let names: Vec<TableName> = tables
+            .map(|table| TableName::clone(&table.name()))
+            .collect();
         Ok::<_, StorageError>((database, names))
     })?;
     tables.retain(|name| asked.wants(name));

@@ -1,9 +1,11 @@
 //! The database's side of replication: its exchange with the local replicator process.
 
+mod alter_message;
 mod anti_entropy;
 mod apply;
 mod backfill;
 mod change;
+mod change_message;
 mod cluster;
 mod convert;
 mod error;

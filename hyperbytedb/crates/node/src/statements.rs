@@ -9,6 +9,7 @@ mod into;
 mod measurements;
 mod names;
 mod query_thread;
+mod renames;
 mod request;
 mod running;
 mod schema;

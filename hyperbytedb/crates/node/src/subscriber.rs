@@ -66,11 +66,13 @@ impl Subscriber {
                 return None;
             }
         }
-        let policy = shared.engine.with_schema(|schema| {
-            let database = schema.database(database).ok()?;
-            Some(database.policy(policy).ok()?.name.clone())
+        let target = shared.engine.with_schema(|schema| {
+            let database = schema.write_target(database, shared.engine.now_ns()).ok()?;
+            Some((
+                database.name.clone(),
+                database.policy(policy).ok()?.name.clone(),
+            ))
         })?;
-        let target = (database.to_string(), policy);
         let is_subscribed = shared.queues.read().contains_key(&target);
         is_subscribed.then_some(target)
     }

@@ -67,6 +67,7 @@ pub fn kind_of(statement: &Statement) -> Kind {
         Statement::Grant(_) => ("grant", Changes, Change, false),
         Statement::KillBackfill { .. } => ("kill_backfill", Changes, Change, false),
         Statement::KillQuery { .. } => ("kill_query", Changes, Kill, false),
+        Statement::RenameDatabase { .. } => ("alter_database", Changes, Change, false),
         Statement::Revoke(_) => ("revoke", Changes, Change, false),
         Statement::Select(select) if select.target.is_some() => {
             ("select_into", Changes, Query, true)

@@ -23,8 +23,10 @@ use crate::files::{FileHandle, LocalStore, first_damaged};
 use crate::parquet::access::DataFiles;
 use crate::table::schema::Schema;
 
-/// The format of manifests that this version writes.
+/// The format of manifests that every version reads.
 pub const MANIFEST_FORMAT: u32 = 1;
+/// The format of manifests with altered databases, which earlier versions would misread.
+const MANIFEST_FORMAT_ALTERED: u32 = 2;
 
 /// The contents of a backup, with the files that hold them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,7 +44,7 @@ pub struct Manifest {
     pub version: Version,
     pub databases: Vec<Database>,
     pub users: Vec<User>,
-    /// By database.
+    /// With the stored names of their databases.
     pub tombstones: Vec<(String, Tombstone)>,
     #[serde(default)]
     pub last_runs: Vec<LastRun>,
@@ -52,6 +54,7 @@ pub struct Manifest {
 /// A measurement in a policy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ManifestTable {
+    /// The stored name.
     #[serde(flatten)]
     pub name: TableName,
     pub columns: Vec<ColumnDef>,
@@ -79,11 +82,11 @@ impl Manifest {
                 message: format!("{:?} is no path of a data file", file.path),
             });
         }
-        match self.format <= MANIFEST_FORMAT {
+        match self.format <= MANIFEST_FORMAT_ALTERED {
             true => Ok(()),
             false => Err(StorageError::LaterFormat {
                 format: self.format.into(),
-                known: MANIFEST_FORMAT.into(),
+                known: MANIFEST_FORMAT_ALTERED.into(),
             }),
         }
     }
@@ -145,25 +148,29 @@ impl Engine {
             let inner = table.read();
             files.extend(inner.files.iter().cloned());
             ManifestTable {
-                name: table.name.clone(),
+                name: table.stored.clone(),
                 columns: inner.recorded_columns(),
                 files: inner.files.iter().map(|file| entry_of(file)).collect(),
             }
         });
         let tables = tables.filter(|table| !table.files.is_empty()).collect();
         let is_wanted = |name: &str| database.is_none_or(|wanted| wanted == name);
+        let databases = wanted_databases(&schema, is_wanted);
         let manifest = Manifest {
-            format: MANIFEST_FORMAT,
+            format: match databases.iter().any(Database::is_altered) {
+                true => MANIFEST_FORMAT_ALTERED,
+                false => MANIFEST_FORMAT,
+            },
             db_id: state.identity.read().db_id,
             database: database.map(str::to_string),
             taken_ns: state.clock.now_ns(),
             version: state.clock.newest(),
-            databases: wanted_databases(&schema, is_wanted),
             users: match database {
                 None => schema.users.clone(),
                 Some(_) => Vec::new(),
             },
-            tombstones: tombstones(&schema, is_wanted),
+            tombstones: tombstones(&schema, &databases),
+            databases,
             last_runs: last_runs(&schema, is_wanted),
             tables,
         };
@@ -189,11 +196,11 @@ fn wanted_databases(schema: &Schema, is_wanted: impl Fn(&str) -> bool) -> Vec<Da
     wanted.cloned().collect()
 }
 
-fn tombstones(schema: &Schema, is_wanted: impl Fn(&str) -> bool) -> Vec<(String, Tombstone)> {
-    let names = schema.databases.keys().filter(|name| is_wanted(name));
-    let of_database = |name: &String| {
+fn tombstones(schema: &Schema, databases: &[Database]) -> Vec<(String, Tombstone)> {
+    let names = databases.iter().map(Database::stored_name);
+    let of_database = |name: &str| {
         let stones = schema.tombstones(name).iter();
-        let stones = stones.map(|stone| (name.clone(), stone.tombstone.clone()));
+        let stones = stones.map(|stone| (name.to_string(), stone.tombstone.clone()));
         stones.collect::<Vec<_>>()
     };
     names.flat_map(of_database).collect()

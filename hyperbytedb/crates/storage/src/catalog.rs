@@ -3,6 +3,7 @@
 //! Keys consist of a kind byte and length-prefixed names, so that no name can collide with another or be a prefix of
 //! it; values are JSON.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -28,6 +29,7 @@ pub mod change;
 mod commits;
 pub mod database;
 pub mod file;
+pub mod names;
 pub mod record;
 pub mod snapshot;
 pub mod sums;
@@ -60,6 +62,9 @@ const FORMAT_VERSION: u64 = 2;
 /// Version 2 with deletes of fields. A catalog gets it with its first one: an earlier version would not start with
 /// such a delete, and should say why.
 const FORMAT_WITH_FIELDS: u64 = 3;
+/// Version 3 with altered databases (see [`Database::is_altered`]), which an earlier version would misread. A catalog
+/// gets it with its first one.
+const FORMAT_ALTERED: u64 = 4;
 
 /// The position up to which the WAL is flushed, and the state of the clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -214,11 +219,11 @@ impl Catalog {
     pub fn open_beside(path: &Path, scratch: &Path) -> Result<Self> {
         let catalog = Self::of(Kv::open_beside(path, scratch, Purpose::Metadata)?)?;
         match catalog.format()? {
-            FORMAT_VERSION | FORMAT_WITH_FIELDS => Ok(catalog),
+            FORMAT_VERSION..=FORMAT_ALTERED => Ok(catalog),
             format if format < FORMAT_VERSION => Err(StorageError::EarlierFormat { format }),
             format => Err(StorageError::LaterFormat {
                 format,
-                known: FORMAT_WITH_FIELDS,
+                known: FORMAT_ALTERED,
             }),
         }
     }
@@ -244,6 +249,9 @@ impl Catalog {
     /// When they cannot be written.
     pub fn commit(&self, mut changes: CatalogTransaction) -> Result<()> {
         let mut commits = self.commits.lock();
+        if changes.format > FORMAT_VERSION && changes.format > self.format()? {
+            changes.batch.put([FORMAT], encode(&changes.format));
+        }
         let number = commits.next(changes.identity);
         changes.batch.put([COMMITS], encode(&number));
         self.kv.write(changes.batch, true)?;
@@ -409,12 +417,12 @@ impl Catalog {
     /// When the records come from a later version, are damaged or cannot be written.
     pub fn upgrade(&self, log_position: u64) -> Result<()> {
         match self.format()? {
-            FORMAT_VERSION | FORMAT_WITH_FIELDS => return Ok(()),
+            FORMAT_VERSION..=FORMAT_ALTERED => return Ok(()),
             1 => {}
             format => {
                 return Err(StorageError::LaterFormat {
                     format,
-                    known: FORMAT_WITH_FIELDS,
+                    known: FORMAT_ALTERED,
                 });
             }
         }
@@ -433,6 +441,7 @@ impl Catalog {
                 version: old.version,
                 policy: Some(table.policy),
                 measurements: MeasurementScope::One(table.measurement),
+                renamed: BTreeMap::new(),
                 series: old.series,
                 min_time: old.min_time,
                 max_time: old.max_time,

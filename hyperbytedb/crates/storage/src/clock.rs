@@ -25,6 +25,13 @@ const COUNTER_BITS: u32 = 12;
 pub struct Version(pub u64);
 
 impl Version {
+    /// The time at which the version was issued, in nanoseconds since 1970.
+    #[must_use]
+    pub fn time_ns(self) -> i64 {
+        // 42 bits of milliseconds fit.
+        self.millis().cast_signed() * 1_000_000
+    }
+
     /// Lower than every version that a clock issues.
     pub const ZERO: Version = Version(0);
 

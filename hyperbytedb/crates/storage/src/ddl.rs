@@ -10,6 +10,7 @@ pub(crate) mod field;
 pub(crate) mod forget;
 pub(crate) mod measurement;
 pub(crate) mod policy;
+pub(crate) mod rename;
 pub(crate) mod snapshot;
 pub(crate) mod subscription;
 pub(crate) mod user;
@@ -63,11 +64,7 @@ fn save_with(
 ) -> Result<()> {
     changes.database(&database);
     order.commit(state, changes)?;
-    state
-        .schema
-        .write()
-        .databases
-        .insert(database.name.clone(), database);
+    state.schema.write().set_database(database);
     Ok(())
 }
 

@@ -227,7 +227,7 @@ impl Engine {
     /// When a file is damaged, or one or the catalog cannot be written; nothing is lost
     /// then.
     pub fn compact(&self, database: Option<&str>) -> Result<()> {
-        self.compact_some(|table| database.is_none_or(|name| name == table.name.database))
+        self.compact_some(|table| database.is_none_or(|name| name == table.name().database))
     }
 
     /// As [`Engine::compact`], for the measurements that `wanted` selects.

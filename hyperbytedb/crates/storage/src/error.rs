@@ -36,6 +36,14 @@ pub enum StorageError {
     UserNotFound,
     #[error("{0}")]
     InvalidPolicy(String),
+    #[error("database {0:?} already exists: drop or rename it first")]
+    DatabaseExists(String),
+    #[error("measurement {0:?} was renamed meanwhile: SHOW MEASUREMENTS lists the current names")]
+    RenamedMeanwhile(String),
+    #[error(
+        "database {database:?} has had {limit} renames of measurements: copy this one with SELECT INTO"
+    )]
+    TooManyRenames { database: String, limit: usize },
     /// The memory for unflushed points is full and the flush has not caught up. Clients know this text and retry.
     #[error(
         "engine: cache-max-memory-size exceeded: ({bytes}/{limit}); the flush to files is behind, try again"
@@ -142,6 +150,9 @@ impl StorageError {
             StorageError::UserExists => Some("user_exists"),
             StorageError::UserNotFound => Some("user_not_found"),
             StorageError::InvalidPolicy(_) => Some("invalid_policy"),
+            StorageError::DatabaseExists(_) => Some("database_exists"),
+            StorageError::RenamedMeanwhile(_) => Some("renamed_meanwhile"),
+            StorageError::TooManyRenames { .. } => Some("too_many_renames"),
             StorageError::Regex { .. } => Some("invalid_regex"),
             StorageError::WriteBufferFull { .. }
             | StorageError::DiskFull(_)

@@ -45,9 +45,10 @@ mod write;
 pub use anti_entropy::{Cell, DigestQuery};
 pub use catalog::Identity;
 pub use catalog::applied::{Applied, AppliedResult, Refusal};
-pub use catalog::change::{BackfillStep, Change};
+pub use catalog::change::{BackfillStep, Change, MeasurementRename, NameChange, QueryEdit};
 pub use catalog::database::{Database, Policy, PolicyChange, shard_duration_for, shard_group};
 pub use catalog::file::{FileEntry, tag_column};
+pub use catalog::names::{MeasurementNames, Rename};
 pub use catalog::record::{
     Backfill, BackfillProgress, BackfillRange, BackfillState, ColumnDef, ContinuousQuery, LastRun,
     MeasurementScope, Privilege, SeriesPredicate, Subscription, TableName, Tombstone, User,

@@ -123,7 +123,7 @@ fn put_aside(state: &EngineState, table: &Table, file: &FileHandle, reason: &str
         return Ok(());
     }
     let mut changes = CatalogTransaction::default();
-    changes.forget_file(&table.name, file);
+    changes.forget_file(&table.stored, file);
     // The node must be filled before it answers again, since its answers would be incomplete.
     changes.syncing(true);
     state.catalog.commit(changes)?;

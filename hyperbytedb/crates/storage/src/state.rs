@@ -155,14 +155,14 @@ impl EngineState {
         }
     }
 
-    /// The table with a given name, created if necessary. If its policy does not exist, the new table is marked as
+    /// The table with a stored name, created if necessary. If its policy does not exist, the new table is marked as
     /// dropped.
     pub fn table_or_new(&self, name: &TableName) -> Arc<Table> {
-        if let Some(table) = self.schema.read().table(name) {
+        if let Some(table) = self.schema.read().stored_table(name) {
             return table.clone();
         }
         let mut schema = self.schema.write();
-        let database = schema.databases.get(&name.database);
+        let database = schema.stored_database(&name.database);
         match database.is_some_and(|database| database.policy(Some(&name.policy)).is_ok()) {
             true => schema.table_or_new(name),
             // The policy was dropped meanwhile, and the table with it.
@@ -170,10 +170,10 @@ impl EngineState {
         }
     }
 
-    /// The policy of a table, if it still exists.
+    /// The policy of a table with a stored name, if it still exists.
     pub fn policy_of(&self, table: &TableName) -> Option<Policy> {
         let schema = self.schema.read();
-        let database = schema.databases.get(&table.database)?;
+        let database = schema.stored_database(&table.database)?;
         database.policy(Some(&table.policy)).ok().cloned()
     }
 

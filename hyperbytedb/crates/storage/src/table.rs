@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
+use crate::catalog::database::Database;
 use crate::catalog::record::{ColumnDef, TableName};
 use crate::clock::Version;
 use crate::files::FileHandle;
@@ -27,7 +28,9 @@ pub mod watch;
 
 /// A measurement.
 pub struct Table {
-    pub name: TableName,
+    /// The name in the WAL, in the catalog, in paths, and between nodes. Renames do not change it.
+    pub(crate) stored: TableName,
+    name: RwLock<Arc<TableName>>,
     /// Set when the measurement is dropped. Holders of this table must then look it up anew.
     dropped: AtomicBool,
     /// Set when expired rows were removed, which may leave series without points.
@@ -67,9 +70,10 @@ pub struct Registered {
 
 impl Table {
     #[must_use]
-    pub(crate) fn new(name: TableName) -> Self {
+    pub(crate) fn new(stored: TableName) -> Self {
         Self {
-            name,
+            name: RwLock::new(Arc::new(stored.clone())),
+            stored,
             dropped: AtomicBool::new(false),
             lost_rows: AtomicBool::new(false),
             inner: RwLock::new(TableInner::default()),
@@ -82,6 +86,23 @@ impl Table {
         let table = Self::new(name);
         table.mark_dropped();
         table
+    }
+
+    /// The name by which users know the table.
+    #[must_use]
+    pub fn name(&self) -> Arc<TableName> {
+        self.name.read().clone()
+    }
+
+    /// The name of its retention policy.
+    #[must_use]
+    pub fn policy(&self) -> &str {
+        &self.stored.policy
+    }
+
+    /// Takes over what the record of its database says about the table.
+    pub(crate) fn follow(&self, database: &Database) {
+        *self.name.write() = Arc::new(database.current_name_of(&self.stored));
     }
 
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, TableInner> {

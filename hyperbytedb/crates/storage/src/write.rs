@@ -6,5 +6,6 @@ pub(crate) mod group_commit;
 mod limits;
 pub(crate) mod prepare;
 pub(crate) mod pressure;
+pub(crate) mod target;
 pub mod validate;
 mod widen;

@@ -4,12 +4,12 @@
 //! The positions in error messages reveal which tokens are read in which order. The cursor therefore works like
 //! InfluxDB's: it consumes tokens and puts them back.
 
+mod alter;
 mod clause;
 mod continuous_query;
 mod delete;
 mod error;
 mod expression;
-mod measurement;
 mod policy;
 mod select;
 mod show;
@@ -202,6 +202,9 @@ impl<'a> Parser<'a> {
     fn parse_alter(&mut self) -> Result<Statement> {
         if self.accept(Keyword::Measurement) {
             return self.parse_alter_measurement();
+        }
+        if self.accept(Keyword::Database) {
+            return self.parse_alter_database();
         }
         self.require(Keyword::Retention)?;
         self.require(Keyword::Policy)?;

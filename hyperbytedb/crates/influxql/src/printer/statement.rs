@@ -75,6 +75,10 @@ impl Printer<'_, '_> {
                 self.literal(&id.to_string())?;
                 self.optional_name(" ON ", host.as_deref())
             }
+            Statement::RenameDatabase { from, to } => {
+                self.named("ALTER DATABASE ", from)?;
+                self.named(" RENAME TO ", to)
+            }
             Statement::Revoke(grant) => self.grant("REVOKE ", grant, " FROM "),
             Statement::Select(select) => self.select(select),
             Statement::SetPassword { user, .. } => {
@@ -128,6 +132,7 @@ impl Printer<'_, '_> {
         self.named("ALTER MEASUREMENT ", &alter.name)?;
         self.optional_name(" ON ", alter.database.as_deref())?;
         match &alter.change {
+            MeasurementChange::Rename(to) => self.named(" RENAME TO ", to),
             MeasurementChange::DropFields(fields) => {
                 self.clause(" DROP FIELD ", fields, |printer, field| {
                     printer.ident(field)

@@ -244,7 +244,10 @@ fn delete() -> impl Strategy<Value = DeleteSeries> {
 }
 
 fn alter_measurement() -> impl Strategy<Value = Statement> {
-    let change = vec(name(), 1..3).prop_map(MeasurementChange::DropFields);
+    let change = prop_oneof![
+        vec(name(), 1..3).prop_map(MeasurementChange::DropFields),
+        name().prop_map(MeasurementChange::Rename),
+    ];
     (name(), of(name()), change).prop_map(|(name, database, change)| {
         Statement::AlterMeasurement(AlterMeasurement {
             name,
@@ -260,6 +263,7 @@ fn other_statement() -> impl Strategy<Value = Statement> {
         delete().prop_map(Statement::Delete),
         delete().prop_map(Statement::DropSeries),
         alter_measurement(),
+        (name(), name()).prop_map(|(from, to)| Statement::RenameDatabase { from, to }),
         grant().prop_map(Statement::Grant),
         grant().prop_map(Statement::Revoke),
         (name(), name(), of(condition())).prop_map(|(name, database, condition)| {

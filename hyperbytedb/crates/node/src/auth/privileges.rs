@@ -85,6 +85,7 @@ pub fn needs(statement: &Statement, database: &str) -> Vec<Need> {
         | Statement::DropUser { .. }
         | Statement::Grant(_)
         | Statement::KillQuery { .. }
+        | Statement::RenameDatabase { .. }
         | Statement::Revoke(_)
         | Statement::SetPassword { .. }
         | Statement::ShowDiagnostics { .. }

@@ -82,6 +82,8 @@ impl ContinuousQueries {
     fn look(&mut self) {
         let queries = self.queries.clone();
         let mut queries = queries.lock();
+        // A run that overlapped a rename may have missed its points. It belongs to no query then, and is repeated.
+        self.engine.with_schema(|schema| queries.update(schema));
         for ended in std::mem::take(&mut self.ended) {
             self.end(&mut queries, ended);
         }

@@ -8,7 +8,7 @@ use proto::{ClusterError, ErrorCode};
 use storage::{Change, Engine, OrderedContent, OrderedEntry, Refusal, Version};
 use tonic::Status;
 
-use super::change::of_message;
+use super::change_message::of_message;
 use super::cluster::Cluster;
 use super::convert::{of_text, storage_error, to_text};
 
@@ -139,12 +139,13 @@ fn change_list(list: &mut MemberList, set: SetMembers) {
     list.removed.drain(..excess);
 }
 
-/// The name that a change drops. If it is created again soon after, the response waits for all nodes.
+/// The name that a change frees. If it is created again soon after, the response waits for all nodes.
 fn dropped_name(content: &OrderedContent) -> Option<String> {
     match content {
         OrderedContent::Change(Change::DropDatabase { name } | Change::DropPolicy { name, .. }) => {
             Some(name.clone())
         }
+        OrderedContent::Change(Change::RenameDatabase(name)) => Some(name.from.clone()),
         _ => None,
     }
 }

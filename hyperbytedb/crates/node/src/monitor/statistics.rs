@@ -282,7 +282,7 @@ fn databases(engine: &Engine) -> Vec<Group> {
                 let held = table.series_count() as u64;
                 series += held;
                 if held > 0 {
-                    measurements.insert(&table.name.measurement);
+                    measurements.insert(table.name().measurement.clone());
                 }
             }
             let mut group = Group::new(

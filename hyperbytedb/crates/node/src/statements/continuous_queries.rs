@@ -8,7 +8,7 @@ use query::output::table::{TableBuilder, text};
 use storage::{BackfillStep, Change, ContinuousQuery, Database, Engine, Version};
 
 use super::backfills;
-use super::names::{check_policies, complete_names};
+use super::names::{check_policies, check_target, complete_names};
 use crate::auth::{Identity, may_see};
 use crate::feed::Changes;
 
@@ -33,6 +33,7 @@ pub fn create(
         let mut create = create.clone();
         complete_names(&mut create.select, &database, None, schema)?;
         check_policies(&mut create.select, schema)?;
+        check_target(&create.select, schema, now)?;
         // Not part of the query: who creates it anew from its text does not compute the past again.
         create.backfill = None;
         Ok(create)

@@ -6,6 +6,8 @@ use query::context::QueryContext;
 use query::error::QueryError;
 use storage::{Change, Schema};
 
+use super::names::measurement_not_found;
+use super::renames::rename_measurement;
 use crate::feed::Changes;
 
 /// Executes `ALTER MEASUREMENT`.
@@ -14,6 +16,7 @@ use crate::feed::Changes;
 /// When the database, the measurement or a field does not exist.
 pub fn alter(
     alter: &AlterMeasurement,
+    forward_ns: i64,
     changes: &Changes,
     context: &QueryContext,
 ) -> Result<(), QueryError> {
@@ -22,6 +25,9 @@ pub fn alter(
         return Err(QueryError::DatabaseRequired);
     }
     match &alter.change {
+        MeasurementChange::Rename(to) => {
+            rename_measurement(database, (&alter.name, to), forward_ns, changes)?
+        }
         MeasurementChange::DropFields(fields) => {
             if fields.len() > FIELDS_MAX {
                 return Err(QueryError::Invalid(format!(
@@ -50,9 +56,7 @@ fn has_fields(
     schema.database(database)?;
     let tables = schema.tables_of(database, measurement);
     if tables.is_empty() {
-        return Err(QueryError::Invalid(format!(
-            "measurement not found: {measurement:?} in database {database:?}"
-        )));
+        return Err(measurement_not_found(database, measurement));
     }
     let has_field = |name: &String| {
         let mut fields = tables.iter().flat_map(|table| table.fields());

@@ -1,6 +1,7 @@
 //! Validates the names of databases and policies, and qualifies the names in statements.
 
 use influxql::ast::{Measurement, MeasurementName, SelectStatement, Source};
+use influxql::quote_ident;
 use query::error::QueryError;
 use storage::Schema;
 
@@ -59,8 +60,41 @@ pub fn check_policies(select: &mut SelectStatement, schema: &Schema) -> Result<(
     error.map_or(Ok(()), Err)
 }
 
+/// Checks that a fully qualified `SELECT … INTO` does not write to an old name. Whoever moves a measurement aside and
+/// fills its name anew would otherwise overwrite the original.
+///
+/// # Errors
+/// When writes to the target are forwarded.
+pub fn check_target(
+    select: &SelectStatement,
+    schema: &Schema,
+    now_ns: i64,
+) -> Result<(), QueryError> {
+    if let Some(target) = &select.target
+        && let (Some(database), MeasurementName::Name(name)) = (&target.database, &target.name)
+        && let Some(new) = schema
+            .database(database)?
+            .measurement_names
+            .forwarded(name, now_ns)
+    {
+        return Err(QueryError::Invalid(format!(
+            "measurement {name:?} was renamed to {new:?}: write into that, or free the old name with DROP MEASUREMENT {}",
+            quote_ident(name)
+        )));
+    }
+    Ok(())
+}
+
+/// The error for a statement that needs an existing measurement.
+#[must_use]
+pub fn measurement_not_found(database: &str, name: &str) -> QueryError {
+    QueryError::Invalid(format!(
+        "measurement not found: {name:?} in database {database:?}"
+    ))
+}
+
 /// Visits the target first, then the sources, including those of subqueries.
-fn each_measurement(select: &mut SelectStatement, visit: &mut dyn FnMut(&mut Measurement)) {
+pub fn each_measurement(select: &mut SelectStatement, visit: &mut dyn FnMut(&mut Measurement)) {
     if let Some(target) = &mut select.target {
         visit(target);
     }

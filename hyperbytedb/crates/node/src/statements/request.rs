@@ -18,7 +18,7 @@ use query::scan_budget::ScanBudget;
 use storage::long_work;
 
 use super::into;
-use super::names::complete_names;
+use super::names::{check_target, complete_names};
 use super::running::RunningGuard;
 use super::schema;
 use super::service::{QueryRequest, QueryService};
@@ -347,7 +347,8 @@ impl<'a> Execution<'a> {
                 let mut select = select.clone();
                 let policy = context.policy.as_deref();
                 self.service.engine.with_schema(|schema| {
-                    complete_names(&mut select, &context.database, policy, schema)
+                    complete_names(&mut select, &context.database, policy, schema)?;
+                    check_target(&select, schema, context.now_ns)
                 })?;
                 Ok(Cow::Owned(Statement::Select(select)))
             }

@@ -17,7 +17,7 @@ use storage::{
 
 use super::names::check_name;
 use super::shards::ShardIds;
-use super::{backfills, continuous_queries, measurements, subscriptions, users};
+use super::{backfills, continuous_queries, measurements, renames, subscriptions, users};
 use crate::auth::Identity;
 use crate::feed::Changes;
 
@@ -27,6 +27,8 @@ pub struct SchemaContext<'a> {
     pub engine: &'a Engine,
     pub changes: &'a Changes,
     pub shards: &'a ShardIds,
+    /// How long writes to the old name are forwarded after a rename, in nanoseconds.
+    pub forward_ns: i64,
 }
 
 /// Executes a statement that changes the schema or deletes points.
@@ -35,14 +37,11 @@ pub struct SchemaContext<'a> {
 /// When the statement fails, with InfluxDB's message where it has one.
 pub fn apply(
     statement: &Statement,
-    SchemaContext {
-        engine,
-        changes,
-        shards,
-    }: SchemaContext<'_>,
+    catalog: SchemaContext<'_>,
     context: &QueryContext,
     identity: &Identity,
 ) -> Result<(), QueryError> {
+    let (engine, changes) = (catalog.engine, catalog.changes);
     match statement {
         Statement::CreateContinuousQuery(create) => {
             continuous_queries::create(create, identity.name(), engine.now_ns(), changes)?
@@ -83,15 +82,8 @@ pub fn apply(
         }
         Statement::Grant(grant) => users::grant(grant, changes)?,
         Statement::Revoke(revoke) => users::revoke(revoke, changes)?,
-        Statement::DropShard { id } => shards.drop_shard(*id, engine, changes)?,
-        other => {
-            let catalog = SchemaContext {
-                engine,
-                changes,
-                shards,
-            };
-            apply_schema(other, catalog, context)?;
-        }
+        Statement::DropShard { id } => catalog.shards.drop_shard(*id, engine, changes)?,
+        other => apply_schema(other, catalog, context)?,
     }
     Ok(())
 }
@@ -158,7 +150,12 @@ fn apply_schema(
                 name: name.clone(),
             })?;
         }
-        Statement::AlterMeasurement(alter) => measurements::alter(alter, changes, context)?,
+        Statement::AlterMeasurement(alter) => {
+            measurements::alter(alter, catalog.forward_ns, changes, context)?
+        }
+        Statement::RenameDatabase { from, to } => {
+            renames::rename_database((from, to), catalog.forward_ns, changes)?
+        }
         Statement::Delete(delete) => delete_series(delete, catalog, context, false)?,
         Statement::DropSeries(drop) => delete_series(drop, catalog, context, true)?,
         other => return Err(QueryError::misplaced(other)),
@@ -209,6 +206,7 @@ fn delete_series(
         engine,
         changes,
         shards,
+        ..
     } = catalog;
     let database = database_of(changes, context)?;
     let (condition, time) = split_condition(delete.condition.as_ref(), context.now_ns, None)
@@ -280,7 +278,7 @@ fn predicate_of(
             Ok(series) => meant = Some(series),
             Err(_) if empty => {}
             Err(Refused::Field) => {
-                let shard = shards.first(engine, &table.name.database, &table.name.policy);
+                let shard = shards.first(engine, &table.name().database, table.policy());
                 let refusal = format!("shard {shard}: {FIELDS_UNSUPPORTED}");
                 return Err(QueryError::Invalid(refusal));
             }
@@ -307,8 +305,8 @@ fn tables_in(
         };
         let mut tables = engine.with_schema(|schema| schema.tables(Some(database)));
         tables.retain(|table| {
-            let name = &table.name.measurement;
-            policy.as_ref().is_none_or(|own| *own == table.name.policy)
+            let name = &table.name().measurement;
+            policy.as_ref().is_none_or(|own| *own == table.policy())
                 && match scope {
                     MeasurementScope::All => true,
                     MeasurementScope::One(own) | MeasurementScope::Fields(own, _) => own == name,

@@ -55,6 +55,8 @@ pub struct QueryLimits {
     pub buckets_max: usize,
     /// The number of requests that execute concurrently; others wait.
     pub concurrent_max: usize,
+    /// How long writes to the old name are forwarded after a rename.
+    pub rename_forwarding: Duration,
 }
 
 /// Creates an empty encoder.
@@ -283,6 +285,7 @@ impl QueryService {
             engine: &self.engine,
             changes: &self.changes,
             shards: &self.shards,
+            forward_ns: i64::try_from(self.limits.rename_forwarding.as_nanos()).unwrap_or(i64::MAX),
         }
     }
 

@@ -45,7 +45,7 @@ impl ShardIds {
         });
         for (database, policy, tables) in policies {
             let mut starts = BTreeSet::new();
-            for table in tables.iter().filter(|t| t.name.policy == policy.name) {
+            for table in tables.iter().filter(|t| t.policy() == policy.name) {
                 starts.extend(table.shard_groups(policy.shard_duration_ns));
             }
             for start in starts {

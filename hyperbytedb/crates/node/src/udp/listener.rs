@@ -286,10 +286,7 @@ impl Writer {
     async fn prepare(&mut self) -> Result<(), WriteError> {
         if !self.ready {
             let (changes, name) = (self.changes.clone(), self.database.clone());
-            let exists = self
-                .engine
-                .with_schema(|schema| schema.database(&name).is_ok());
-            if !exists {
+            if self.engine.write_target(&name).is_err() {
                 let create = Change::CreateDatabase { name, policy: None };
                 let created = tokio::task::spawn_blocking(move || changes.make(&create));
                 created.await.map_err(|_| WriteError::Interrupted)??;

@@ -158,7 +158,7 @@ impl Shared {
         };
         cluster.wait_for_time().await;
         let is_known = self.engine.with_schema(|schema| {
-            let database = schema.database(database);
+            let database = schema.write_target(database, self.engine.now_ns());
             database.is_ok_and(|database| database.policy(policy).is_ok())
         });
         match is_known {

@@ -26,7 +26,7 @@ impl EngineSchema {
         let mut tables = self
             .engine
             .with_schema(|schema| schema.tables(Some(database)));
-        tables.retain(|table| policy.is_none_or(|policy| table.name.policy == policy));
+        tables.retain(|table| policy.is_none_or(|policy| table.policy() == policy));
         tables
     }
 
@@ -46,7 +46,7 @@ impl EngineSchema {
         for table in self.tables_of(database, measurement) {
             if selection
                 .policy
-                .is_some_and(|policy| table.name.policy != policy)
+                .is_some_and(|policy| table.policy() != policy)
             {
                 continue;
             }
@@ -54,7 +54,7 @@ impl EngineSchema {
                 (SeriesFilter::Const(true), None) => None,
                 (filter, None) => Some(table.select(filter)),
                 (filter, Some(time)) => {
-                    let view = self.engine.read_view(&table.name, (time.min, time.max))?;
+                    let view = self.engine.read_view(&table.name(), (time.min, time.max))?;
                     let Some(view) = view else {
                         continue;
                     };
@@ -125,14 +125,14 @@ impl SchemaView for EngineSchema {
             .tables(database, policy)
             .into_iter()
             .filter(|table| table.series_count() > 0)
-            .map(|table| table.name.measurement.clone())
+            .map(|table| table.name().measurement.clone())
             .collect();
         names.into_iter().collect()
     }
 
     fn has_measurement(&self, database: &str, policy: Option<&str>, name: &str) -> bool {
         let tables = self.tables_of(database, name);
-        let meant = |table: &&Arc<Table>| policy.is_none_or(|policy| table.name.policy == policy);
+        let meant = |table: &&Arc<Table>| policy.is_none_or(|policy| table.policy() == policy);
         let mut meant = tables.iter().filter(meant);
         meant.any(|table| table.series_count() > 0)
     }

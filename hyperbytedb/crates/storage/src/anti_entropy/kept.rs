@@ -19,7 +19,7 @@ const ROWS_PER_HOUR_MIN: u64 = 16;
 impl Compared<'_> {
     /// The stored sums of a file, if the catalog has them and no delete has changed them since.
     pub fn kept_sums(&self, file: &FileHandle) -> Result<Option<Vec<(i64, Digest)>>> {
-        let kept = self.state.catalog.sums(&self.table.name, file.id)?;
+        let kept = self.state.catalog.sums(&self.table.stored, file.id)?;
         let kept = kept.filter(|kept| kept.tombstone == self.newest_tombstone(file));
         Ok(kept.map(|kept| kept.hours))
     }
@@ -34,7 +34,7 @@ impl Compared<'_> {
             hours: hours.to_vec(),
         };
         let mut changes = CatalogTransaction::default();
-        changes.sums(&self.table.name, file.id, &sums);
+        changes.sums(&self.table.stored, file.id, &sums);
         // Under this lock files are removed from the catalog, and their sums with them.
         let _positions = self.state.positions.lock();
         let is_there = |other: &Arc<FileHandle>| other.id == file.id;

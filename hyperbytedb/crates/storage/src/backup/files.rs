@@ -100,12 +100,8 @@ fn databases_of(policies: &BTreeSet<(String, String)>) -> Vec<Database> {
     for (database, policy) in policies {
         let database = databases.entry(database).or_insert_with(|| Database {
             name: database.clone(),
-            created: Version::ZERO,
-            policies: Vec::new(),
             default_policy: policy.clone(),
-            continuous_queries: Vec::new(),
-            subscriptions: Vec::new(),
-            backfills: Vec::new(),
+            ..Database::default()
         });
         database.policies.push(Policy {
             name: policy.clone(),

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::{Manifest, restore};
 use crate::catalog::database::{Database, Policy};
 use crate::catalog::file::FileEntry;
+use crate::catalog::names::unused_name;
 use crate::catalog::record::{LastRun, TableName, Tombstone, User};
 use crate::catalog::{Catalog, TableRecord, Visit};
 use crate::config::EngineConfig;
@@ -169,8 +170,14 @@ impl Known {
     /// Replaces the assumptions made from files by the information of the catalog.
     fn add_to(self, manifest: &mut Manifest) {
         for database in self.databases {
+            // Files without a record may lie in a directory whose name another database has taken since.
+            let others = manifest.databases.iter_mut();
+            for other in others.filter(|other| other.name == database.name) {
+                other.set_name(&unused_name(&database.name, database.created));
+            }
             let supposed = manifest.databases.iter_mut();
-            let mut supposed = supposed.filter(|supposed| supposed.name == database.name);
+            let mut supposed =
+                supposed.filter(|supposed| supposed.stored_name() == database.stored_name());
             match supposed.next() {
                 None => manifest.databases.push(database),
                 Some(supposed) => {

@@ -58,6 +58,8 @@ pub enum Change {
         measurement: String,
         fields: Vec<String>,
     },
+    RenameDatabase(NameChange),
+    RenameMeasurement(MeasurementRename),
     CreateUser {
         name: String,
         /// The hash of the password; the password itself is never stored.
@@ -115,6 +117,34 @@ impl Change {
     pub fn concerns_points(&self) -> bool {
         !matches!(self, Change::Backfill { .. })
     }
+}
+
+/// A new name for a database or a measurement.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+pub struct NameChange {
+    pub from: String,
+    pub to: String,
+    /// How long writes to the old name are forwarded, in nanoseconds.
+    pub forward_ns: i64,
+    /// The continuous queries that mention the old name.
+    pub queries: Vec<QueryEdit>,
+}
+
+/// A new name for a measurement, in all policies.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct MeasurementRename {
+    pub database: String,
+    pub name: NameChange,
+    /// The number of renames in the database when the names were checked. The change is refused if a later one has
+    /// affected them.
+    pub renames_seen: u64,
+}
+
+/// A new text for the continuous query that has the old one.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct QueryEdit {
+    pub old: String,
+    pub new: String,
 }
 
 /// A change of a backfill.

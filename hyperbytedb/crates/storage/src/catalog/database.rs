@@ -1,8 +1,11 @@
 //! Databases and their retention policies, as stored in the catalog.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
-use crate::catalog::record::{Backfill, ContinuousQuery, Subscription};
+use crate::catalog::names::MeasurementNames;
+use crate::catalog::record::{Backfill, ContinuousQuery, Subscription, TableName};
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
 
@@ -32,7 +35,7 @@ pub struct Policy {
 }
 
 /// A database.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Database {
     pub name: String,
     pub created: Version,
@@ -48,6 +51,14 @@ pub struct Database {
     /// The latest backfill of each continuous query that had one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub backfills: Vec<Backfill>,
+    /// See [`Database::stored_name`]; `None` if that is `name`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stored_as: Option<String>,
+    /// Earlier names, each with the time until which its writes are forwarded, in nanoseconds since 1970.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub old_names: BTreeMap<String, i64>,
+    #[serde(default, skip_serializing_if = "MeasurementNames::is_empty")]
+    pub measurement_names: MeasurementNames,
 }
 
 /// The options that a statement gives for a policy; `None` for each one that it leaves out.
@@ -239,6 +250,37 @@ fn check_shard(duration_ns: i64, shard_ns: i64) -> Result<()> {
 }
 
 impl Database {
+    /// The name in the WAL, in the keys of tables, in paths, and between nodes. A rename does not change it.
+    #[must_use]
+    pub fn stored_name(&self) -> &str {
+        self.stored_as.as_deref().unwrap_or(&self.name)
+    }
+
+    /// Changes the name by which users know the database.
+    pub fn set_name(&mut self, name: &str) {
+        self.stored_as = Some(self.stored_name().to_string());
+        self.name = name.to_string();
+    }
+
+    /// The name by which users know one of its tables.
+    #[must_use]
+    pub fn current_name_of(&self, stored: &TableName) -> TableName {
+        TableName {
+            database: self.name.clone(),
+            policy: stored.policy.clone(),
+            measurement: self
+                .measurement_names
+                .current(&stored.measurement)
+                .to_string(),
+        }
+    }
+
+    /// Returns true if users see its data in another way than it is stored.
+    #[must_use]
+    pub fn is_altered(&self) -> bool {
+        self.stored_as.is_some() || !self.measurement_names.is_empty()
+    }
+
     /// Finds a policy by name; an empty name means the default policy.
     ///
     /// # Errors

@@ -119,7 +119,11 @@ pub struct Tombstone {
     pub version: Version,
     /// `None`: all retention policies of the database.
     pub policy: Option<String>,
+    /// By the names that measurements had at the time of the delete.
     pub measurements: MeasurementScope,
+    /// These names by stored name, where the difference decides whether the delete applies.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub renamed: BTreeMap<String, String>,
     pub series: SeriesPredicate,
     /// Nanoseconds, included.
     pub min_time: i64,

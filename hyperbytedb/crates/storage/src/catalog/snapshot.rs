@@ -14,7 +14,7 @@ pub struct SchemaSnapshot {
     pub databases: Vec<Database>,
     /// In the order in which they were created.
     pub users: Vec<User>,
-    /// With their databases, by version. Numbers that each node assigns by itself are 0.
+    /// With the stored names of their databases, by version. Numbers that each node assigns by itself are 0.
     pub tombstones: Vec<(String, Tombstone)>,
     /// By position.
     pub results: Vec<AppliedResult>,

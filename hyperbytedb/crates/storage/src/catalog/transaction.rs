@@ -1,4 +1,6 @@
 //! Catalog changes that are applied together, and the keys of their records.
+//!
+//! Keys of tables and tombstones consist of stored names, all others of current ones.
 
 use rocksdb::WriteBatch;
 use serde::Serialize;
@@ -8,8 +10,8 @@ use super::database::Database;
 use super::file::FileEntry;
 use super::record::{LastRun, TableName, Tombstone, User};
 use super::{
-    APPLIED, DATABASE, FILE, FORMAT, FORMAT_WITH_FIELDS, GARBAGE, Garbage, IDENTITY, Identity,
-    LAST_RUN, NEW, POSITION, Position, RESULT, SERIES, SUMS, SYNCING, TABLE, TOMBSTONE,
+    APPLIED, DATABASE, FILE, FORMAT_ALTERED, FORMAT_WITH_FIELDS, GARBAGE, Garbage, IDENTITY,
+    Identity, LAST_RUN, NEW, POSITION, Position, RESULT, SERIES, SUMS, SYNCING, TABLE, TOMBSTONE,
     TableRecord, USER, WATERMARKS,
 };
 use crate::wal::Watermarks;
@@ -20,6 +22,8 @@ pub struct CatalogTransaction {
     pub(super) batch: WriteBatch,
     /// The identity that the transaction gives the catalog.
     pub(super) identity: Option<Identity>,
+    /// The format that the catalog needs at least for these records.
+    pub(super) format: u64,
 }
 
 fn push_name(key: &mut Vec<u8>, name: &str) {
@@ -106,6 +110,9 @@ impl CatalogTransaction {
     pub fn database(&mut self, database: &Database) {
         self.batch
             .put(database_key(DATABASE, &database.name), encode(database));
+        if database.is_altered() {
+            self.format = FORMAT_ALTERED;
+        }
     }
 
     pub fn user(&mut self, user: &User) {
@@ -117,11 +124,17 @@ impl CatalogTransaction {
     }
 
     /// Removes a database with all its records. Its files become garbage.
-    pub fn remove_database(&mut self, name: &str) {
-        self.batch.delete(database_key(DATABASE, name));
-        for kind in [TABLE, SERIES, FILE, SUMS, TOMBSTONE, LAST_RUN] {
-            self.remove_prefix(&database_key(kind, name));
+    pub fn remove_database(&mut self, database: &Database) {
+        self.remove_database_name(&database.name);
+        for kind in [TABLE, SERIES, FILE, SUMS, TOMBSTONE] {
+            self.remove_prefix(&database_key(kind, database.stored_name()));
         }
+    }
+
+    /// Removes the records that a database has under its current name.
+    pub fn remove_database_name(&mut self, name: &str) {
+        self.batch.delete(database_key(DATABASE, name));
+        self.remove_prefix(&database_key(LAST_RUN, name));
     }
 
     pub fn table(&mut self, table: &TableName, record: &TableRecord) {
@@ -198,7 +211,7 @@ impl CatalogTransaction {
         let key = with_number(database_key(TOMBSTONE, database), tombstone.seq);
         self.batch.put(key, encode(tombstone));
         if tombstone.measurements.fields().is_some() {
-            self.batch.put([FORMAT], encode(&FORMAT_WITH_FIELDS));
+            self.format = self.format.max(FORMAT_WITH_FIELDS);
         }
     }
 

@@ -72,7 +72,7 @@ pub(crate) fn next(
     if !holds_deleted {
         return Ok(Some(Cleaning::Clean(file, newest)));
     }
-    let partition_ns = state.partition_ns(&table.name);
+    let partition_ns = state.partition_ns(&table.stored);
     let slot = Slot::of((file.min_time, file.max_time), partition_ns);
     Ok(Some(Cleaning::Rewrite(Job {
         kind: Kind::Clean,
@@ -123,7 +123,7 @@ pub(crate) fn note(
     let mut entry = (***file).clone();
     entry.clean_seq = seq;
     let mut changes = CatalogTransaction::default();
-    changes.replace_files(&table.name, std::iter::empty(), std::iter::once(&entry));
+    changes.replace_files(&table.stored, std::iter::empty(), std::iter::once(&entry));
     // The tombstones are forgotten only by a later transaction, so this record is durable first. If a crash loses both,
     // the file is checked again.
     state.catalog.prepare(changes)?;

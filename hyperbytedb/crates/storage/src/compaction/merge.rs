@@ -133,7 +133,7 @@ fn blame(state: &EngineState, inputs: &Inputs, stopped: Stopped) -> Stopped {
 
 /// The time before which rows of a table are not written again, since they have expired.
 fn kept_since(state: &EngineState, table: &Table) -> i64 {
-    let policy = state.policy_of(&table.name);
+    let policy = state.policy_of(&table.stored);
     let policy = policy.filter(|_| state.config.retention.enabled);
     let kept_since = policy.and_then(|policy| state.kept_since(&policy));
     kept_since.unwrap_or(i64::MIN)
@@ -222,7 +222,7 @@ impl<'a> Outputs<'a> {
             inputs,
             group_bytes: state.config.compaction.memory_of_one() / 2 / pieces as usize,
             cut: job.cut,
-            partition_ns: state.partition_ns(&table.name),
+            partition_ns: state.partition_ns(&table.stored),
             writers: (0..pieces).map(|_| None).collect(),
         }
     }
@@ -302,7 +302,7 @@ impl<'a> Outputs<'a> {
         let start = self.cut.start_of(piece as u64);
         FileSpec {
             id,
-            path: path_of(&self.table.name, start, self.cut.length, id),
+            path: path_of(&self.table.stored, start, self.cut.length, id),
             fields: fields
                 .map(|(id, definition): (ColumnId, &ColumnDef)| FieldColumn {
                     id,
@@ -342,12 +342,12 @@ fn replace(
     let mut changes = CatalogTransaction::default();
     let removed = inputs.files.iter().map(|file| &***file);
     if state.faults.breaks(Rule::OneTransaction) {
-        changes.replace_files(&table.name, removed, std::iter::empty());
+        changes.replace_files(&table.stored, removed, std::iter::empty());
         let removal = std::mem::take(&mut changes);
         state.catalog.commit(removal).map_err(Stopped::Unknown)?;
-        changes.replace_files(&table.name, std::iter::empty(), written.iter());
+        changes.replace_files(&table.stored, std::iter::empty(), written.iter());
     } else {
-        changes.replace_files(&table.name, removed, written.iter());
+        changes.replace_files(&table.stored, removed, written.iter());
     }
     changes.position(&state.position_record(positions.flushed));
     state.catalog.commit(changes).map_err(Stopped::Unknown)?;

@@ -42,11 +42,11 @@ pub(crate) fn merge_some(state: &EngineState) -> bool {
         }
         debt += debt_of(state, table);
         let now = state.monotonic.now();
-        if state.compaction.is_put_off(&table.name, now) {
+        if state.compaction.is_put_off(&table.stored, now) {
             continue;
         }
         let merges_max = state.config.compaction.threads_max;
-        let Some(_claim) = state.compaction.claim(&table.name, merges_max) else {
+        let Some(_claim) = state.compaction.claim(&table.stored, merges_max) else {
             continue;
         };
         for _ in 0..TURN {
@@ -67,7 +67,8 @@ pub(crate) fn merge_some(state: &EngineState) -> bool {
 /// Handles a compaction that stopped early. Returns true if another one of the table may be tried at once.
 fn take_note(state: &EngineState, table: &Table, stopped: &Stopped) -> bool {
     let (compaction, now) = (&state.compaction, state.monotonic.now());
-    let measurement = table.name.measurement.as_str();
+    let name = table.name();
+    let measurement = name.measurement.as_str();
     match stopped {
         Stopped::Ended => false,
         Stopped::Changed => true,
@@ -82,7 +83,7 @@ fn take_note(state: &EngineState, table: &Table, stopped: &Stopped) -> bool {
         Stopped::Failed(error) => {
             tracing::error!(%error, measurement,
                 "compaction failed; the files are unchanged, will retry");
-            compaction.put_off(&table.name, now);
+            compaction.put_off(&table.stored, now);
             false
         }
         Stopped::Unknown(error) => {
@@ -106,7 +107,7 @@ pub(crate) fn settle_all(state: &EngineState, wanted: impl Fn(&Table) -> bool) -
     let mut outcome = Ok(());
     for table in tables.iter().filter(|table| wanted(table)) {
         let merges_max = state.config.compaction.threads_max;
-        let _claim = state.compaction.claim_soon(&table.name, merges_max);
+        let _claim = state.compaction.claim_soon(&table.stored, merges_max);
         loop {
             if state.compaction.is_halted() {
                 let message =
@@ -156,7 +157,7 @@ fn merge_once(
     let result = run_apart(state, table, &job);
     match &result {
         Ok(merged) => {
-            state.compaction.succeeded(&table.name);
+            state.compaction.succeeded(&table.stored);
             state
                 .work
                 .merged(job.kind.name(), state.since(started), merged);
@@ -232,7 +233,7 @@ fn next_job(state: &EngineState, table: &Table, settle: bool) -> Option<Job> {
 
 fn limits_of(state: &EngineState, table: &Table, settle: bool) -> Option<Limits> {
     let config = &state.config.compaction;
-    let policy = state.policy_of(&table.name)?;
+    let policy = state.policy_of(&table.stored)?;
     Some(Limits {
         files_min: config.files_min,
         target_bytes: config.target_bytes,

@@ -6,8 +6,8 @@ use crate::catalog::change::Change;
 use crate::clock::Version;
 use crate::ddl::delete::Delete;
 use crate::ddl::{
-    Order, backfill, continuous_query, database, delete, field, measurement, policy, subscription,
-    user,
+    Order, backfill, continuous_query, database, delete, field, measurement, policy, rename,
+    subscription, user,
 };
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
@@ -59,6 +59,8 @@ pub(crate) fn perform(state: &EngineState, order: &Order<'_>, change: &Change) -
             measurement,
             fields,
         } => field::drop_fields(state, order, database, measurement, fields),
+        Change::RenameDatabase(name) => rename::rename_database(state, order, name),
+        Change::RenameMeasurement(change) => rename::rename_measurement(state, order, change),
         Change::CreateUser { name, hash, admin } => {
             user::create_user(state, order, name, hash.clone(), *admin)
         }

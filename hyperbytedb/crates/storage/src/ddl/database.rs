@@ -2,12 +2,16 @@
 
 use crate::catalog::CatalogTransaction;
 use crate::catalog::database::{Database, Policy, PolicyChange};
+use crate::catalog::names::unused_name;
 use crate::catalog::record::User;
 use crate::ddl::{Order, discard, remove_files, save};
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 
 /// Creates a database. An existing one stays as it is, unless `policy` describes another default policy.
+///
+/// An old name counts as its database while its writes are forwarded, because Telegraf and other clients create their
+/// database at every start.
 pub(crate) fn create_database(
     state: &EngineState,
     order: &Order<'_>,
@@ -15,8 +19,13 @@ pub(crate) fn create_database(
     policy: Option<(&str, &PolicyChange)>,
 ) -> Result<()> {
     let _positions = state.positions.lock();
-    let existing = state.schema.read().databases.get(name).cloned();
-    if let Some(existing) = existing {
+    let created = state.version_of(order.version);
+    let existing = state
+        .schema
+        .read()
+        .write_target(name, created.time_ns())
+        .cloned();
+    if let Ok(existing) = existing {
         let Some((policy_name, change)) = policy else {
             return Ok(());
         };
@@ -31,28 +40,38 @@ pub(crate) fn create_database(
             Err(StorageError::PolicyNotDefault)
         };
     }
-    let created = state.version_of(order.version);
     let policy = match policy {
         None => Policy::autogen(created),
         Some((policy_name, change)) => Policy::new(policy_name, change, created)?,
     };
+    let is_taken = state.schema.read().stored_database(name).is_some();
     let database = Database {
         name: name.to_string(),
         created,
         default_policy: policy.name.clone(),
         policies: vec![policy],
-        continuous_queries: Vec::new(),
-        subscriptions: Vec::new(),
-        backfills: Vec::new(),
+        stored_as: is_taken.then(|| unused_name(name, created)),
+        ..Database::default()
     };
     save(state, order, database)
 }
 
-/// Drops a database with all its points. It is no error if the database does not exist.
+/// Drops a database with all its points. It is no error if the database does not exist. For the old name of a
+/// database, this only ends the forwarding.
 pub(crate) fn drop_database(state: &EngineState, order: &Order<'_>, name: &str) -> Result<()> {
     let _positions = state.positions.lock();
+    let now_ns = state.version_of(order.version).time_ns();
+    let found = state.schema.read().write_target(name, now_ns).cloned();
+    let Ok(mut database) = found else {
+        // The schema index moves on all the same, as it does on nodes of earlier versions.
+        return order.commit(state, CatalogTransaction::default());
+    };
+    if database.name != name {
+        database.old_names.remove(name);
+        return save(state, order, database);
+    }
     let mut changes = CatalogTransaction::default();
-    changes.remove_database(name);
+    changes.remove_database(&database);
     let users = users_without(state, name);
     for user in users.iter().filter(|(_, changed)| *changed) {
         changes.user(&user.0);
@@ -63,9 +82,9 @@ pub(crate) fn drop_database(state: &EngineState, order: &Order<'_>, name: &str) 
         let mut schema = state.schema.write();
         schema.databases.remove(name);
         schema.forget_last_runs();
-        schema.drop_tombstones(name, None);
+        schema.drop_tombstones(database.stored_name(), None);
         schema.users = users.into_iter().map(|(user, _)| user).collect();
-        schema.remove_tables(|table| table.database == name)
+        schema.remove_tables(|table| table.database == database.stored_name())
     };
     discard(state, &removed);
     Ok(())

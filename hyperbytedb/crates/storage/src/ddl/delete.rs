@@ -3,6 +3,7 @@
 //! A delete adds a tombstone to the database, which hides the points at once. Afterwards, series without any point
 //! leave the index.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use std::time::Duration;
 use crossbeam_channel::Receiver;
 
 use crate::catalog::CatalogTransaction;
+use crate::catalog::database::Database;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate, Tombstone};
 use crate::clock::Version;
 use crate::ddl::Order;
@@ -41,9 +43,8 @@ pub(crate) struct Delete<'a> {
 /// Deletes points. Series without any point left leave the index.
 pub(crate) fn delete(state: &EngineState, order: &Order<'_>, delete: &Delete<'_>) -> Result<()> {
     let mut stone = draft(delete)?;
-    let database = delete.database;
     // This runs before writes have to wait, since finding the series takes longer the more there are.
-    let tables = state.schema.read().concerned(database, &stone);
+    let (_, tables) = bind(state, delete.database, &mut stone)?;
     let mut met: Vec<(Arc<Table>, Met)> = tables
         .into_iter()
         .map(|table| {
@@ -53,8 +54,12 @@ pub(crate) fn delete(state: &EngineState, order: &Order<'_>, delete: &Delete<'_>
         .collect();
     let (stone, tables) = {
         let positions = state.positions.lock();
-        state.schema.read().database(database)?;
-        let tables = state.schema.read().concerned(database, &stone);
+        // The names may belong to other tables by now.
+        let (record, tables) = bind(state, delete.database, &mut stone)?;
+        let database = &record.stored_name().to_string();
+        met.retain(|(table, _)| {
+            table.stored.database == *database && stone.concerns_table(&table.stored)
+        });
         let mut meets = |table: &Arc<Table>| {
             let inner = table.read();
             let known = met.iter_mut().find(|(own, _)| Arc::ptr_eq(own, table));
@@ -89,6 +94,19 @@ pub(crate) fn delete(state: &EngineState, order: &Order<'_>, delete: &Delete<'_>
         .settle(stone, tables, state.config.delete_wait)
 }
 
+/// Ties a tombstone to the current names of a database. Returns the database, and the tables that it applies to.
+pub(crate) fn bind(
+    state: &EngineState,
+    database: &str,
+    stone: &mut DatabaseTombstone,
+) -> Result<(Database, Vec<Arc<Table>>)> {
+    let schema = state.schema.read();
+    let database = schema.database(database)?;
+    stone.bind(&database.measurement_names);
+    let tables = schema.concerned(database.stored_name(), stone);
+    Ok((database.clone(), tables))
+}
+
 /// The tombstone of a delete, without a version.
 ///
 /// # Errors
@@ -98,6 +116,7 @@ pub(crate) fn draft(delete: &Delete<'_>) -> Result<DatabaseTombstone> {
         version: Version::ZERO,
         policy: delete.policy.map(str::to_string),
         measurements: delete.measurements.clone(),
+        renamed: BTreeMap::new(),
         series: delete.series.clone(),
         min_time: delete.time.0,
         max_time: delete.time.1,

@@ -44,7 +44,7 @@ pub(crate) fn forget_unwritten(
         let _positions = state.positions.lock();
         forget_series(state, table, &watch.unwritten(some))?;
     }
-    forget_empty(state, &table.name)
+    forget_empty(state, &table.stored)
 }
 
 /// Removes series from the index whose points are all deleted, but which a crash left there.
@@ -62,7 +62,7 @@ pub(crate) fn forget_deleted_series(state: &EngineState, table: &Arc<Table>) -> 
     }
     let empty: Vec<SeriesId> = without_points(state, table, met)?.iter().collect();
     forget_series(state, table, &empty)?;
-    forget_empty(state, &table.name)
+    forget_empty(state, &table.stored)
 }
 
 /// Removes series from the index and the catalog.
@@ -79,7 +79,7 @@ fn forget_series(state: &EngineState, table: &Table, series: &[SeriesId]) -> Res
     {
         let mut inner = table.write();
         for id in &series {
-            changes.remove_series(&table.name, inner.series.key(*id));
+            changes.remove_series(&table.stored, inner.series.key(*id));
             inner.series.drop_series(*id);
         }
     }
@@ -127,7 +127,7 @@ fn forget_empty(state: &EngineState, name: &TableName) -> Result<()> {
 /// Forgets a measurement with all its series, unless one was written since the watch began; returns false then.
 pub(crate) fn forget_table(state: &EngineState, table: &Arc<Table>, watch: &Watch) -> Result<bool> {
     let is_meant = |own: &Arc<Table>| Arc::ptr_eq(own, table) && watch.is_quiet();
-    forget_if(state, &table.name, is_meant)
+    forget_if(state, &table.stored, is_meant)
 }
 
 fn forget_if(
@@ -140,7 +140,7 @@ fn forget_if(
         return Ok(false);
     }
     let _positions = state.positions.lock();
-    let table = state.schema.read().table(name).cloned();
+    let table = state.schema.read().stored_table(name).cloned();
     let Some(table) = table.filter(is_meant) else {
         return Ok(false);
     };

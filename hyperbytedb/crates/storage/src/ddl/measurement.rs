@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use crate::catalog::CatalogTransaction;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate, TableName};
-use crate::ddl::delete::{Delete, add_tombstone, draft, stamp, watched};
-use crate::ddl::{Order, discard, remove_files};
+use crate::ddl::delete::{Delete, add_tombstone, bind, draft, stamp, watched};
+use crate::ddl::{Order, discard, remove_files, save};
 use crate::error::Result;
 use crate::state::EngineState;
 use crate::table::Table;
 
-/// Drops a measurement in all policies of a database, if it exists.
+/// Drops a measurement in all policies of a database, if it exists. For the old name of a measurement, this ends the
+/// forwarding.
 pub(crate) fn drop_measurement(
     state: &EngineState,
     order: &Order<'_>,
@@ -28,12 +29,13 @@ pub(crate) fn drop_measurement(
     let mut stone = draft(&delete)?;
     let (stone, later) = {
         let positions = state.positions.lock();
-        state.schema.read().database(database)?;
+        let (mut record, tables) = bind(state, database, &mut stone)?;
+        record.measurement_names.release(measurement);
+        let database = &record.stored_name().to_string();
         stamp(state, &mut stone, order.version, positions.visible);
         let stone = Arc::new(stone);
-        let tables = state.schema.read().concerned(database, &stone);
         if tables.is_empty() && !state.config.layout.keep_versions {
-            return Ok(());
+            return save(state, order, record);
         }
         // Tables with later writes from another node stay.
         let version = stone.tombstone.version;
@@ -41,16 +43,18 @@ pub(crate) fn drop_measurement(
             .into_iter()
             .partition(|table| table.read().max_version() >= version);
         let mut changes = CatalogTransaction::default();
+        changes.database(&record);
         let covered = add_tombstone(state, &mut changes, database, &stone);
         for table in &whole {
-            changes.remove_table(&table.name);
+            changes.remove_table(&table.stored);
         }
         remove_files(&mut changes, &whole);
         order.commit(state, changes)?;
         let removed = {
             let mut schema = state.schema.write();
-            let is_whole = |name: &TableName| whole.iter().any(|table| table.name == *name);
+            let is_whole = |name: &TableName| whole.iter().any(|table| table.stored == *name);
             let removed = schema.remove_tables(is_whole);
+            schema.set_database(record);
             schema.push_tombstone(database, &stone);
             schema.forget_tombstones(database, &covered);
             removed

@@ -72,25 +72,26 @@ pub(crate) fn drop_policy(
         .retain(|subscription| subscription.policy != name);
     let mut changes = CatalogTransaction::default();
     changes.database(&record);
-    let of_policy = |table: &TableName| table.database == database && table.policy == name;
+    let stored = &record.stored_name().to_string();
+    let of_policy = |table: &TableName| table.database == *stored && table.policy == name;
     {
         let schema = state.schema.read();
         let mut tables = schema.tables(Some(database));
-        tables.retain(|table| of_policy(&table.name));
+        tables.retain(|table| of_policy(&table.stored));
         for table in &tables {
-            changes.remove_table(&table.name);
+            changes.remove_table(&table.stored);
         }
         remove_files(&mut changes, &tables);
-        let stones = schema.tombstones(database).iter();
+        let stones = schema.tombstones(stored).iter();
         for stone in stones.filter(|stone| stone.tombstone.policy.as_deref() == Some(name)) {
-            changes.remove_tombstone(database, stone.tombstone.seq);
+            changes.remove_tombstone(stored, stone.tombstone.seq);
         }
     }
     order.commit(state, changes)?;
     let removed = {
         let mut schema = state.schema.write();
-        schema.databases.insert(record.name.clone(), record);
-        schema.drop_tombstones(database, Some(name));
+        schema.set_database(record);
+        schema.drop_tombstones(stored, Some(name));
         schema.remove_tables(of_policy)
     };
     discard(state, &removed);

@@ -21,14 +21,14 @@ pub(crate) fn export(state: &EngineState) -> SchemaSnapshot {
     let _positions = state.positions.lock();
     let schema = state.schema.read();
     let mut tombstones: Vec<(String, Tombstone)> = Vec::new();
-    for database in schema.databases.keys() {
+    for database in schema.stored_names() {
         for stone in schema.tombstones(database) {
             let shared = Tombstone {
                 seq: 0,
                 log_position: 0,
                 ..stone.tombstone.clone()
             };
-            tombstones.push((database.clone(), shared));
+            tombstones.push((database.to_string(), shared));
         }
     }
     tombstones.sort_by_key(|(_, stone)| stone.version);
@@ -67,7 +67,7 @@ pub(crate) fn install(state: &EngineState, snapshot: &SchemaSnapshot) -> Result<
 
 /// The parts of this node's schema that are removed, and the new tombstones.
 struct Plan {
-    /// Databases that are missing in the snapshot, or that were created anew.
+    /// The stored names of databases that are missing in the snapshot, or that were created anew.
     databases: BTreeSet<String>,
     /// Tables of databases and policies that are removed.
     tables: Vec<Arc<Table>>,
@@ -82,19 +82,19 @@ impl Plan {
         let given: HashMap<&str, Version> = snapshot
             .databases
             .iter()
-            .map(|database| (database.name.as_str(), database.created))
+            .map(|database| (database.stored_name(), database.created))
             .collect();
         let goes = |name: &str, created| given.get(name) != Some(&created);
         let own = schema.databases.values();
         let databases: BTreeSet<String> = own
-            .filter(|database| goes(&database.name, database.created))
-            .map(|database| database.name.clone())
+            .filter(|database| goes(database.stored_name(), database.created))
+            .map(|database| database.stored_name().to_string())
             .collect();
         let kept = kept_policies(&schema, snapshot);
         let mut tables = schema.tables(None);
         tables.retain(|table| {
-            let policy = (table.name.database.as_str(), table.name.policy.as_str());
-            databases.contains(&table.name.database) || !kept.contains(&policy)
+            let policy = (table.stored.database.as_str(), table.stored.policy.as_str());
+            databases.contains(&table.stored.database) || !kept.contains(&policy)
         });
         // The other node forgot these tombstones when it had no more points that they hide. This node may still have
         // some; the next flush finds out.
@@ -102,14 +102,14 @@ impl Plan {
         let wanted: HashSet<Version> = versions(snapshot.tombstones.iter().map(|(_, stone)| stone));
         let mut forgotten: BTreeMap<String, Vec<u64>> = BTreeMap::new();
         let mut held = HashSet::new();
-        for database in schema.databases.keys() {
+        for database in schema.stored_names() {
             for stone in schema.tombstones(database) {
                 let stone = &stone.tombstone;
                 let is_kept = wanted.contains(&stone.version) || is_purged(stone.version);
                 match is_kept && !databases.contains(database) {
                     true => drop(held.insert(stone.version)),
                     false => forgotten
-                        .entry(database.clone())
+                        .entry(database.to_string())
                         .or_default()
                         .push(stone.seq),
                 }
@@ -146,11 +146,20 @@ impl Plan {
         snapshot: &SchemaSnapshot,
         changes: &mut CatalogTransaction,
     ) {
-        for name in &self.databases {
-            changes.remove_database(name);
+        let schema = state.schema.read();
+        for own in schema.databases.values() {
+            if self.databases.contains(own.stored_name()) {
+                changes.remove_database(own);
+            } else if !snapshot
+                .databases
+                .iter()
+                .any(|given| given.name == own.name)
+            {
+                changes.remove_database_name(&own.name);
+            }
         }
         for table in &self.tables {
-            changes.remove_table(&table.name);
+            changes.remove_table(&table.stored);
         }
         remove_files(changes, &self.tables);
         for (database, seqs) in &self.forgotten {
@@ -158,7 +167,6 @@ impl Plan {
                 changes.remove_tombstone(database, *seq);
             }
         }
-        let schema = state.schema.read();
         for (database, query) in schema.last_runs.keys() {
             if !has_query(snapshot, database, query) {
                 changes.remove_last_run(database, query);
@@ -190,7 +198,7 @@ impl Plan {
         snapshot: &SchemaSnapshot,
     ) -> Vec<(Arc<DatabaseTombstone>, Vec<Watched>)> {
         let mut schema = state.schema.write();
-        let gone: HashSet<&TableName> = self.tables.iter().map(|table| &table.name).collect();
+        let gone: HashSet<&TableName> = self.tables.iter().map(|table| &table.stored).collect();
         let removed = schema.remove_tables(|name| gone.contains(name));
         for name in &self.databases {
             schema.drop_tombstones(name, None);
@@ -198,10 +206,11 @@ impl Plan {
         for (database, seqs) in &self.forgotten {
             schema.forget_tombstones(database, seqs);
         }
-        let databases = snapshot.databases.iter();
-        schema.databases = databases
-            .map(|database| (database.name.clone(), database.clone()))
-            .collect();
+        schema.databases.clear();
+        for database in &snapshot.databases {
+            schema.set_database(database.clone());
+            state.series_bounds.forget(&database.name);
+        }
         schema.users.clone_from(&snapshot.users);
         schema.forget_last_runs();
         let mut later = Vec::with_capacity(self.added.len());
@@ -226,7 +235,7 @@ fn has_query(snapshot: &SchemaSnapshot, database: &str, query: &str) -> bool {
 fn kept_policies<'a>(schema: &Schema, snapshot: &'a SchemaSnapshot) -> HashSet<(&'a str, &'a str)> {
     let mut kept = HashSet::new();
     for database in &snapshot.databases {
-        let Some(own) = schema.databases.get(&database.name) else {
+        let Some(own) = schema.stored_database(database.stored_name()) else {
             continue;
         };
         for policy in &database.policies {
@@ -234,7 +243,7 @@ fn kept_policies<'a>(schema: &Schema, snapshot: &'a SchemaSnapshot) -> HashSet<(
                 own.name == policy.name && own.created == policy.created
             };
             if own.policies.iter().any(|own| is_own(&own)) {
-                kept.insert((database.name.as_str(), policy.name.as_str()));
+                kept.insert((database.stored_name(), policy.name.as_str()));
             }
         }
     }

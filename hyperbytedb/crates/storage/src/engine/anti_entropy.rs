@@ -30,6 +30,7 @@ const EXPIRING: i64 = 2;
 /// A measurement for comparison with other nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ComparedTable {
+    /// The stored name, by which nodes ask each other for sums and rows.
     pub name: TableName,
     /// The first hour that is compared; all earlier ones are about to expire.
     pub from_hour: i64,
@@ -47,9 +48,9 @@ impl Engine {
             !inner.files.is_empty() || inner.unflushed_bytes() > 0
         });
         let compared = with_points.map(|table| ComparedTable {
-            from_hour: from_hour(&self.state, &table.name),
+            from_hour: from_hour(&self.state, &table.stored),
             busy: busy_hours(table),
-            name: table.name.clone(),
+            name: table.stored.clone(),
         });
         compared.collect()
     }
@@ -106,7 +107,10 @@ impl Engine {
         hand_on: &mut dyn FnMut(points::Table) -> bool,
     ) -> Result<()> {
         let table = self.state.schema.read().table(name).cloned();
-        let (Some(table), Some(policy)) = (table, self.state.policy_of(name)) else {
+        let policy = table
+            .as_ref()
+            .and_then(|table| self.state.policy_of(&table.stored));
+        let (Some(table), Some(policy)) = (table, policy) else {
             return Ok(());
         };
         let cutoff = policy.cutoff(self.state.clock.now_ns());
@@ -119,7 +123,7 @@ impl Engine {
         name: &TableName,
         look: impl FnOnce(&Compared<'_>) -> Result<T> + Send,
     ) -> Result<T> {
-        let table = self.state.schema.read().table(name).cloned();
+        let table = self.state.schema.read().stored_table(name).cloned();
         let Some(table) = table else {
             return Ok(T::default());
         };

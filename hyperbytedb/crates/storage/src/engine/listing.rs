@@ -78,7 +78,10 @@ impl Engine {
     #[must_use]
     pub fn days(&self, name: &TableName, time: (i64, i64)) -> Vec<Day> {
         let table = self.state.schema.read().table(name).cloned();
-        let (Some(table), Some(policy)) = (table, self.state.policy_of(name)) else {
+        let policy = table
+            .as_ref()
+            .and_then(|table| self.state.policy_of(&table.stored));
+        let (Some(table), Some(policy)) = (table, policy) else {
             return Vec::new();
         };
         let from = time.0.max(policy.cutoff(self.now_ns()));

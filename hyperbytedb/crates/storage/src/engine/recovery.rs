@@ -131,11 +131,11 @@ fn settle_deletes(state: &EngineState) {
         let freed = free_all_fields(state, table);
         if let Err(error) = freed.and_then(|()| forget_deleted_series(state, table)) {
             tracing::error!(%error, "cannot remove series without points after a delete; they are still listed");
-            unread.push(&table.name);
+            unread.push(&table.stored);
         }
     }
     let schema = state.schema.read();
-    for database in schema.databases.keys() {
+    for database in schema.stored_names() {
         for stone in schema.tombstones(database) {
             let mut unread = unread.iter().filter(|name| name.database == *database);
             match unread.any(|name| stone.concerns_table(name)) {
@@ -152,9 +152,8 @@ fn believe_clock(state: &EngineState) {
     let newest = tables.iter().map(|table| table.read().max_version());
     let newest = newest.max().unwrap_or_default();
     if newest > Version::ZERO {
-        let newest_ns = i64::try_from(newest.millis()).unwrap_or(0) * 1_000_000;
         let now = state.monotonic.now();
-        state.retention.trust.start(newest_ns, now);
+        state.retention.trust.start(newest.time_ns(), now);
     }
 }
 

@@ -144,7 +144,7 @@ impl Engine {
             let series = inner.series.len() as u64;
             contents.measurements += usize::from(series > 0);
             contents.series += series;
-            *of_database.entry(&table.name.database).or_default() += series;
+            *of_database.entry(&table.stored.database).or_default() += series;
             contents.files += inner.files.len() as u64;
             contents.file_bytes += inner.files.iter().map(|file| file.bytes).sum::<u64>();
             for file in inner.files.iter().filter(|file| inner.has_deletes_in(file)) {

@@ -11,7 +11,8 @@ impl Engine {
     pub fn usage(&self, wanted: impl Fn(&Table) -> bool) -> Vec<DatabaseUsage> {
         let (databases, tables) = self.with_schema(|schema| {
             let databases = schema.databases.values();
-            let databases = databases.map(|own| (own.clone(), schema.tombstones(&own.name).len()));
+            let databases =
+                databases.map(|own| (own.clone(), schema.tombstones(own.stored_name()).len()));
             (databases.collect::<Vec<_>>(), schema.tables(None))
         });
         let (now_ns, longest_ns) = (self.now_ns(), self.state.config.layout.partition_ns);
@@ -20,7 +21,7 @@ impl Engine {
                 let mut usage = Usage::default();
                 let (mut measurements, mut listed) = (0, Vec::new());
                 let own = tables.iter().filter(|table| {
-                    table.name.database == database.name && table.name.policy == policy.name
+                    table.stored.database == database.stored_name() && table.policy() == policy.name
                 });
                 for table in own.filter(|table| wanted(table)) {
                     let inner = table.read();
@@ -30,7 +31,7 @@ impl Engine {
                     let before = usage;
                     usage.add(files, policy, now_ns, longest_ns);
                     listed.push(MeasurementUsage {
-                        measurement: table.name.measurement.clone(),
+                        measurement: table.name().measurement.clone(),
                         files: usage.files - before.files,
                         bytes: usage.bytes - before.bytes,
                         rows: usage.rows - before.rows,

@@ -10,6 +10,7 @@ use crate::wal::Origin;
 use crate::write::admit::{Admitted, admit};
 use crate::write::group_commit::{Commit, Pending, WriteReport};
 use crate::write::pressure::wait_for_room;
+use crate::write::target::Target;
 use crate::write::validate::Rejected;
 
 /// A request to write points.
@@ -25,6 +26,15 @@ pub struct WriteRequest {
 }
 
 impl Engine {
+    /// The current name of the database that takes the writes to a name.
+    ///
+    /// # Errors
+    /// When there is no such database.
+    pub fn write_target(&self, database: &str) -> Result<String> {
+        let schema = self.state.schema.read();
+        Ok(schema.write_target(database, self.now_ns())?.name.clone())
+    }
+
     /// Stores a batch. It is visible when this returns, and durable as configured by `sync`.
     ///
     /// # Errors
@@ -44,20 +54,14 @@ impl Engine {
         let WriteRequest {
             database,
             policy,
-            batch,
+            mut batch,
             origin,
             returns_stored,
         } = request;
+        let names = (database.as_str(), policy.as_deref());
+        let target = Target::of_request(&self.state, names, origin, &mut batch)?;
         let batch = (batch, Rejected::default());
-        let policy = policy.as_deref();
-        match admit(
-            &self.state,
-            &database,
-            policy,
-            batch,
-            origin,
-            returns_stored,
-        )? {
+        match admit(&self.state, &target, batch, origin, returns_stored)? {
             Admitted::Nothing(dropped) => Ok(WriteReport {
                 dropped,
                 ..WriteReport::default()
@@ -157,11 +161,14 @@ mod tests {
     /// Writes a point of host a, running `meanwhile` between its preparation and its commit. Returns how many rows of
     /// live series are visible then.
     fn write_around(engine: &Engine, meanwhile: impl FnOnce()) -> Result<usize> {
-        let WriteRequest { batch, origin, .. } = request("m,host=a v=2 2");
+        let WriteRequest {
+            mut batch, origin, ..
+        } = request("m,host=a v=2 2");
+        let target = Target::of_request(&engine.state, ("db", None), origin, &mut batch)?;
         let batch = (batch, Rejected::default());
         let Admitted::Rows {
             pending, rejected, ..
-        } = admit(&engine.state, "db", None, batch, origin, false)?
+        } = admit(&engine.state, &target, batch, origin, false)?
         else {
             panic!("nothing is to be stored");
         };

@@ -33,7 +33,7 @@ fn add_series(
     for id in inner.series.persisted..inner.series.ids_given() {
         let id = id as SeriesId;
         if inner.series.is_live(id) {
-            changes.series(&table.name, inner.series.key(id));
+            changes.series(&table.stored, inner.series.key(id));
         }
         if changes.bytes() >= SERIES_BATCH_BYTES {
             state.catalog.prepare(std::mem::take(changes))?;
@@ -69,8 +69,8 @@ pub(crate) fn commit(
             continue;
         }
         let columns = table.read().recorded_columns();
-        changes.table(&table.name, &TableRecord { columns });
-        changes.replace_files(&table.name, std::iter::empty(), files.iter());
+        changes.table(&table.stored, &TableRecord { columns });
+        changes.replace_files(&table.stored, std::iter::empty(), files.iter());
     }
     changes.position(&state.position_record(position));
     if !log.watermarks.is_empty() {
@@ -122,7 +122,7 @@ fn forget_tombstones(state: &EngineState, position: u64, purged_below: Version) 
     let mut changes = CatalogTransaction::default();
     {
         let schema = state.schema.read();
-        for database in schema.databases.keys() {
+        for database in schema.stored_names() {
             let stones = schema.tombstones(database).iter();
             let stones = stones.filter(|stone| {
                 stone.is_settled()
@@ -135,7 +135,7 @@ fn forget_tombstones(state: &EngineState, position: u64, purged_below: Version) 
                 .map(|stone| stone.tombstone.seq)
                 .collect();
             if !seqs.is_empty() {
-                forgotten.insert(database.clone(), seqs);
+                forgotten.insert(database.to_string(), seqs);
             }
         }
     }
@@ -169,7 +169,7 @@ fn forget_columns(
     }
     for table in schema.concerned(database, stone) {
         let columns = table.read().recorded_columns();
-        changes.table(&table.name, &TableRecord { columns });
+        changes.table(&table.stored, &TableRecord { columns });
     }
 }
 

@@ -198,13 +198,13 @@ impl Flushed<'_> {
         let id = self.state.inventory.last_id.fetch_add(1, Ordering::Relaxed) + 1;
         let partition_ns = self.cut.partition_ns;
         let (start, length) = (slot.start(partition_ns), slot.length(partition_ns));
-        (id, path_of(&self.table.name, start, length, id))
+        (id, path_of(&self.table.stored, start, length, id))
     }
 }
 
 fn cut_of(state: &EngineState, table: &Table) -> Cut {
     let longest_ns = state.config.layout.partition_ns;
-    let policy = state.policy_of(&table.name);
+    let policy = state.policy_of(&table.stored);
     let now = state.clock.now_ns();
     Cut {
         partition_ns: policy

@@ -115,7 +115,7 @@ impl Inspector {
             .collect();
         let mut databases = Vec::new();
         for database in catalog.databases()? {
-            let stones = stones_of(&records, &database.name)?;
+            let stones = stones_of(&records, database.stored_name())?;
             let policies = database.policies.iter().map(|policy| {
                 let place = (&database, policy);
                 self.policy(&records, place, &stones, now_ns)
@@ -133,7 +133,7 @@ impl Inspector {
                 policies: policies.collect(),
                 tombstones: stones
                     .iter()
-                    .map(|stone| tombstone(&records, &database.name, stone))
+                    .map(|stone| tombstone(&records, database.stored_name(), stone))
                     .collect(),
                 continuous_queries: queries.collect(),
             });
@@ -156,8 +156,9 @@ impl Inspector {
     ) -> PolicyReport {
         let mut usage = Usage::default();
         let mut measurements = Vec::new();
-        let is_own =
-            |name: &TableName| name.database == database.name && name.policy == policy.name;
+        let is_own = |name: &TableName| {
+            name.database == database.stored_name() && name.policy == policy.name
+        };
         for (name, table) in records.tables.iter().filter(|(name, _)| is_own(name)) {
             let has_deleted = |file: &FileEntry| {
                 let mut stones = stones.iter().filter(|stone| stone.concerns_table(name));
@@ -166,7 +167,7 @@ impl Inspector {
             let files = table.files.iter().map(|file| (file, has_deleted(file)));
             usage.add(files, policy, now_ns, self.partition_ns);
             measurements.push(MeasurementReport {
-                name: name.measurement.clone(),
+                name: database.current_name_of(name).measurement,
                 series: table.series,
                 columns: table.columns,
                 slots: slots(&table.files, policy, policy.partition_ns(self.partition_ns)),

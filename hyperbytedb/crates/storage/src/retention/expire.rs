@@ -52,7 +52,7 @@ pub(crate) fn expire(state: &EngineState, gone: Gone) -> (Expired, Result<()>) {
     settle_held_up(state, &tables);
     let mut outcome = Ok(());
     for table in &tables {
-        let policy = state.policy_of(&table.name);
+        let policy = state.policy_of(&table.stored);
         let expires = policy.is_some_and(|policy| policy.duration_ns > 0);
         if expires && table.take_lost_rows() {
             let forgotten = forget_series(state, table).inspect_err(|_| table.note_lost_rows());
@@ -89,7 +89,7 @@ fn remove_files(
     for table in with_gone.into_iter().filter(|table| !table.is_dropped()) {
         let (files, _) = gone_of(state, table, gone);
         let entries = files.iter().map(|file| &***file);
-        changes.replace_files(&table.name, entries, std::iter::empty());
+        changes.replace_files(&table.stored, entries, std::iter::empty());
         removed.push((table, files));
     }
     // After an error it is unknown whether the catalog contains the change: the next start reads it.
@@ -109,7 +109,7 @@ fn remove_files(
 
 /// The files of a table whose points can never be visible again, and the time when the next one expires.
 fn gone_of(state: &EngineState, table: &Table, gone: Gone) -> (Files, Option<i64>) {
-    let policy = state.policy_of(&table.name);
+    let policy = state.policy_of(&table.stored);
     let limited = policy.filter(|own| gone == Gone::DeletedOrExpired && own.duration_ns > 0);
     let expiry = limited.and_then(|policy| Some((state.kept_since(&policy)?, policy)));
     let inner = table.read();
@@ -143,7 +143,10 @@ fn settle_held_up(state: &EngineState, tables: &[Arc<Table>]) {
         for stone in held_up {
             let tables = {
                 let _positions = state.positions.lock();
-                let concerned = state.schema.read().concerned(&table.name.database, &stone);
+                let concerned = state
+                    .schema
+                    .read()
+                    .concerned(&table.stored.database, &stone);
                 watched(&stone, concerned)
             };
             // Nobody waits for the result; an error is logged.

@@ -1,10 +1,13 @@
 //! The schema: databases with their tables and deletes, and users.
+//!
+//! Public methods take the names that users know. Those for tombstones, and those that say so, take stored names (see
+//! `catalog::names`).
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use crate::catalog::database::Database;
-use crate::catalog::record::{SeriesPredicate, TableName, User};
+use crate::catalog::record::{MeasurementScope, SeriesPredicate, TableName, User};
 use crate::error::{Result, StorageError};
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
@@ -17,9 +20,9 @@ pub struct Schema {
     pub users: Vec<User>,
     /// The last runs of continuous queries, in nanoseconds since 1970, by database and name.
     pub last_runs: BTreeMap<(String, String), i64>,
-    /// By database, measurement and policy.
+    /// By the stored names of database, measurement and policy.
     tables: HashMap<String, BTreeMap<String, BTreeMap<String, Arc<Table>>>>,
-    /// By database.
+    /// By the stored name of the database.
     tombstones: HashMap<String, Vec<Arc<DatabaseTombstone>>>,
 }
 
@@ -30,6 +33,43 @@ impl Schema {
         self.databases
             .get(name)
             .ok_or_else(|| StorageError::DatabaseNotFound(name.to_string()))
+    }
+
+    /// The database with a stored name.
+    #[must_use]
+    pub fn stored_database(&self, stored: &str) -> Option<&Database> {
+        let mut databases = self
+            .databases
+            .get(stored)
+            .into_iter()
+            .chain(self.databases.values());
+        databases.find(|database| database.stored_name() == stored)
+    }
+
+    /// The database that takes the writes to a name: the one that has it, or one that was renamed from it lately.
+    ///
+    /// # Errors
+    /// When there is no such database.
+    pub fn write_target(&self, name: &str, now_ns: i64) -> Result<&Database> {
+        self.database(name).or_else(|missing| {
+            let had_name =
+                |own: &&Database| own.old_names.get(name).is_some_and(|until| now_ns < *until);
+            self.databases.values().find(had_name).ok_or(missing)
+        })
+    }
+
+    /// Adds or replaces the record of a database.
+    pub(crate) fn set_database(&mut self, database: Database) {
+        let was_altered = self
+            .databases
+            .get(&database.name)
+            .is_none_or(Database::is_altered);
+        if was_altered || database.is_altered() {
+            for table in self.stored_tables(database.stored_name()) {
+                table.follow(&database);
+            }
+        }
+        self.databases.insert(database.name.clone(), database);
     }
 
     #[must_use]
@@ -44,7 +84,31 @@ impl Schema {
         (database, policy): (&str, &str),
         measurement: &str,
     ) -> Option<&Arc<Table>> {
+        self.by_policy(database, measurement)?.get(policy)
+    }
+
+    /// The table with a stored name.
+    pub(crate) fn stored_table(&self, stored: &TableName) -> Option<&Arc<Table>> {
+        self.stored_table_of((&stored.database, &stored.policy), &stored.measurement)
+    }
+
+    /// As [`Schema::stored_table`], by database, policy and measurement.
+    pub(crate) fn stored_table_of(
+        &self,
+        (database, policy): (&str, &str),
+        measurement: &str,
+    ) -> Option<&Arc<Table>> {
         self.tables.get(database)?.get(measurement)?.get(policy)
+    }
+
+    fn by_policy(
+        &self,
+        database: &str,
+        measurement: &str,
+    ) -> Option<&BTreeMap<String, Arc<Table>>> {
+        let database = self.databases.get(database)?;
+        let measurement = database.measurement_names.stored(measurement);
+        self.tables.get(database.stored_name())?.get(measurement)
     }
 
     /// # Errors
@@ -73,24 +137,28 @@ impl Schema {
         self.last_runs = runs;
     }
 
-    /// The table with a given name, created if necessary. A new table gets the tombstones of its database.
-    pub fn table_or_new(&mut self, name: &TableName) -> Arc<Table> {
-        let tombstones = self.tombstones.get(&name.database);
-        self.tables
-            .entry(name.database.clone())
-            .or_default()
-            .entry(name.measurement.clone())
-            .or_default()
-            .entry(name.policy.clone())
-            .or_insert_with(|| {
-                let table = Table::new(name.clone());
-                let concerned = tombstones.into_iter().flatten();
-                for stone in concerned.filter(|stone| stone.concerns_table(name)) {
-                    table.write().push_tombstone(stone.clone(), None);
-                }
-                Arc::new(table)
-            })
-            .clone()
+    /// The table with a stored name, created if necessary. A new table gets the tombstones of its database.
+    pub(crate) fn table_or_new(&mut self, stored: &TableName) -> Arc<Table> {
+        if let Some(table) = self.stored_table(stored) {
+            return table.clone();
+        }
+        let table = Arc::new(Table::new(stored.clone()));
+        if let Some(database) = self.stored_database(&stored.database) {
+            table.follow(database);
+        }
+        let stones = self.tombstones(&stored.database).iter();
+        for stone in stones.filter(|stone| stone.concerns_table(stored)) {
+            table.write().push_tombstone(stone.clone(), None);
+        }
+        let measurements = self.tables.entry(stored.database.clone()).or_default();
+        let by_policy = measurements.entry(stored.measurement.clone()).or_default();
+        by_policy.insert(stored.policy.clone(), table.clone());
+        table
+    }
+
+    /// The stored names of all databases.
+    pub(crate) fn stored_names(&self) -> impl Iterator<Item = &str> {
+        self.databases.values().map(Database::stored_name)
     }
 
     /// The tombstones of a database.
@@ -102,9 +170,11 @@ impl Schema {
     /// The tables of a database that a tombstone applies to.
     #[must_use]
     pub fn concerned(&self, database: &str, stone: &DatabaseTombstone) -> Vec<Arc<Table>> {
-        let mut tables = self.tables(Some(database));
-        tables.retain(|table| stone.concerns_table(&table.name));
+        let tables = self.stored_tables(database);
         tables
+            .filter(|table| stone.concerns_table(&table.stored))
+            .cloned()
+            .collect()
     }
 
     /// Adds a tombstone to a database and to the tables that it applies to.
@@ -125,6 +195,7 @@ impl Schema {
             let stone = &stone.tombstone;
             stone.version < later.version
                 && later.measurements.covers(&stone.measurements)
+                && (later.measurements == MeasurementScope::All || later.renamed == stone.renamed)
                 && (later.policy.is_none() || later.policy == stone.policy)
                 && (later.series == SeriesPredicate::All || later.series == stone.series)
                 && later.min_time <= stone.min_time
@@ -143,7 +214,7 @@ impl Schema {
         if let Some(tombstones) = self.tombstones.get_mut(database) {
             tombstones.retain(|stone| !is_meant(stone));
         }
-        for table in self.tables(Some(database)) {
+        for table in self.stored_tables(database) {
             table.write().tombstones.forget(is_meant);
         }
     }
@@ -164,11 +235,11 @@ impl Schema {
         self.tombstones.values().map(Vec::len).sum()
     }
 
-    /// Removes tables and marks them as dropped, so that holders of old references notice.
+    /// Removes tables by their stored names and marks them as dropped, so that holders of old references notice.
     pub fn remove_tables(&mut self, which: impl Fn(&TableName) -> bool) -> Vec<Arc<Table>> {
         let mut removed = Vec::new();
         let mut stays = |table: &Arc<Table>| {
-            let gone = which(&table.name);
+            let gone = which(&table.stored);
             if gone {
                 table.mark_dropped();
                 removed.push(table.clone());
@@ -189,8 +260,7 @@ impl Schema {
     /// The tables of one measurement, sorted by policy.
     #[must_use]
     pub fn tables_of(&self, database: &str, measurement: &str) -> Vec<Arc<Table>> {
-        let measurements = self.tables.get(database);
-        let tables = measurements.and_then(|all| all.get(measurement));
+        let tables = self.by_policy(database, measurement);
         tables.map_or_else(Vec::new, |tables| tables.values().cloned().collect())
     }
 
@@ -210,17 +280,28 @@ impl Schema {
     /// All tables, or those of one database, sorted by measurement and policy.
     pub fn tables(&self, database: Option<&str>) -> Vec<Arc<Table>> {
         match database {
-            Some(name) => self.of_database(name).cloned().collect(),
+            Some(name) => {
+                let mut tables: Vec<_> = self.of_database(name).cloned().collect();
+                if self.databases.get(name).is_some_and(Database::is_altered) {
+                    tables.sort_by_cached_key(|table| table.name().measurement.clone());
+                }
+                tables
+            }
             None => {
                 let databases = self.tables.keys();
-                let tables = databases.flat_map(|name| self.of_database(name));
+                let tables = databases.flat_map(|name| self.stored_tables(name));
                 tables.cloned().collect()
             }
         }
     }
 
     fn of_database(&self, name: &str) -> impl Iterator<Item = &Arc<Table>> {
-        let measurements = self.tables.get(name).into_iter();
+        let database = self.databases.get(name).into_iter();
+        database.flat_map(|database| self.stored_tables(database.stored_name()))
+    }
+
+    fn stored_tables(&self, database: &str) -> impl Iterator<Item = &Arc<Table>> {
+        let measurements = self.tables.get(database).into_iter();
         measurements
             .flat_map(BTreeMap::values)
             .flat_map(BTreeMap::values)

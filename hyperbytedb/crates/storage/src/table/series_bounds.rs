@@ -11,6 +11,11 @@ use crate::table::schema::Schema;
 pub(crate) struct SeriesBounds(Mutex<HashMap<String, usize>>);
 
 impl SeriesBounds {
+    /// Forgets the bound of a name that another database has taken.
+    pub fn forget(&self, database: &str) {
+        self.0.lock().remove(database);
+    }
+
     /// Returns true if a database has room for `more` series, without counting the existing ones.
     pub fn surely_fit(&self, schema: &Schema, database: &str, more: usize, limit: usize) -> bool {
         let mut bounds = self.0.lock();

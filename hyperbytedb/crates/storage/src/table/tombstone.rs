@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use regex::Regex;
 
 use crate::catalog::file::FileEntry;
+use crate::catalog::names::MeasurementNames;
 use crate::catalog::record::{ColumnDef, MeasurementScope, SeriesPredicate, TableName, Tombstone};
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
@@ -54,21 +55,33 @@ impl DatabaseTombstone {
         })
     }
 
+    /// Ties the scope to the measurements that have its names now, so that later renames do not affect it.
+    pub fn bind(&mut self, names: &MeasurementNames) {
+        let renamed = names
+            .renamed()
+            .filter(|(stored, name)| self.has_name(stored) != self.has_name(name));
+        let renamed = renamed.map(|(stored, name)| (stored.clone(), name.clone()));
+        self.tombstone.renamed = renamed.collect();
+    }
+
     /// Returns true if it may hide points of a table.
     #[must_use]
-    pub fn concerns_table(&self, name: &TableName) -> bool {
+    pub fn concerns_table(&self, stored: &TableName) -> bool {
         let policy = self.tombstone.policy.as_ref();
-        policy.is_none_or(|policy| *policy == name.policy)
-            && match &self.tombstone.measurements {
-                MeasurementScope::All => true,
-                MeasurementScope::One(measurement) | MeasurementScope::Fields(measurement, _) => {
-                    *measurement == name.measurement
-                }
-                MeasurementScope::Match(_) => {
-                    let pattern = self.pattern.as_ref();
-                    pattern.is_some_and(|pattern| pattern.is_match(&name.measurement))
-                }
+        let name = self.tombstone.renamed.get(&stored.measurement);
+        policy.is_none_or(|policy| *policy == stored.policy)
+            && self.has_name(name.unwrap_or(&stored.measurement))
+    }
+
+    fn has_name(&self, measurement: &str) -> bool {
+        match &self.tombstone.measurements {
+            MeasurementScope::All => true,
+            MeasurementScope::One(own) | MeasurementScope::Fields(own, _) => own == measurement,
+            MeasurementScope::Match(_) => {
+                let pattern = self.pattern.as_ref();
+                pattern.is_some_and(|pattern| pattern.is_match(measurement))
             }
+        }
     }
 
     /// Returns true if it may hide points of a file.

@@ -2,7 +2,6 @@
 
 use points::Batch;
 
-use crate::catalog::database::Policy;
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
@@ -11,6 +10,7 @@ use crate::wal::{Entry, Gap, LogPosition, Origin, encode_entry, encode_marker};
 use crate::write::group_commit::Pending;
 use crate::write::limits;
 use crate::write::prepare::{prepare, prepare_rows};
+use crate::write::target::Target;
 use crate::write::validate::{
     Rejected, TypeRules, drop_conflicts, drop_expired, drop_outside_window,
 };
@@ -38,33 +38,25 @@ pub(crate) enum Admitted {
 /// `None` if there is no such policy.
 pub(crate) fn created(state: &EngineState, database: &str, policy: &str) -> Option<Version> {
     let schema = state.schema.read();
-    let database = schema.databases.get(database)?;
+    let database = schema.stored_database(database)?;
     let policy = database.policies.iter().find(|own| own.name == policy)?;
     Some(policy.created.max(database.created))
-}
-
-fn resolve(state: &EngineState, database: &str, policy: Option<&str>) -> Result<(Version, Policy)> {
-    let schema = state.schema.read();
-    let database = schema.database(database)?;
-    let policy = database.policy(policy)?.clone();
-    Ok((policy.created.max(database.created), policy))
 }
 
 /// Decides which points of a batch are accepted, and prepares them. `dropped` contains the points that were rejected
 /// before.
 ///
 /// # Errors
-/// When the database or policy does not exist, or a point is too large for other nodes.
+/// When a point is too large for other nodes.
 pub(crate) fn admit(
     state: &EngineState,
-    database: &str,
-    policy: Option<&str>,
+    target: &Target,
     (mut batch, mut dropped): (Batch, Rejected),
     origin: Origin,
     returns_stored: bool,
 ) -> Result<Admitted> {
-    let (created, policy) = resolve(state, database, policy)?;
-    let names = (database, policy.name.as_str());
+    let (created, policy) = (target.created, &target.policy);
+    let names = (target.database.as_str(), policy.name.as_str());
     let version = match origin {
         // The database or policy was dropped since, and created again with the same name.
         Origin::Replicated { version, .. } if version <= created => {
@@ -78,11 +70,11 @@ pub(crate) fn admit(
         drop_expired(&mut batch, policy.cutoff(now_ns), &mut dropped);
     }
     if origin == Origin::Local {
-        drop_outside_window(&mut batch, &policy, now_ns, &mut dropped);
+        drop_outside_window(&mut batch, policy, now_ns, &mut dropped);
         limits::refuse_long_strings(state.config.string_bytes_max, &mut batch, &mut dropped);
         limits::refuse_new_tables(state, names, &mut batch, &mut dropped);
         limits::refuse_new_series(state, names, &mut batch, &mut dropped);
-        register_bare_series(state, names, &mut batch);
+        register_bare_series(state, target, &mut batch);
         let duration = policy.shard_duration_ns;
         settle_conflicts(state, names, duration, &mut batch, &mut dropped);
     }
@@ -90,12 +82,13 @@ pub(crate) fn admit(
         return Ok(Admitted::Nothing(dropped));
     }
     let stored = returns_stored.then(|| batch.clone());
+    let names = target.use_stored_names(&mut batch);
     let pieces = match state.replication.feed {
         Some(_) => batch.cut(ENTRY_BYTES),
         None => vec![batch],
     };
     let entries = pieces.iter();
-    let entries = entries.map(|piece| encode_entry(database, &policy.name, origin, piece));
+    let entries = entries.map(|piece| encode_entry(names.0, names.1, origin, piece));
     let entries: Vec<Vec<u8>> = entries.collect();
     if state.replication.feed.is_some()
         && let Some(large) = entries.iter().find(|entry| entry.len() > ENTRY_BYTES_MAX)
@@ -176,7 +169,7 @@ pub(crate) fn marker(at: LogPosition, version: Version, gap: Option<Gap>) -> Pen
 
 /// InfluxDB's index contains the series of a point whose only field is called time, although the point is not stored.
 /// In a cluster no node has such series, since they are not in the WAL that other nodes follow.
-fn register_bare_series(state: &EngineState, names: (&str, &str), batch: &mut Batch) {
+fn register_bare_series(state: &EngineState, target: &Target, batch: &mut Batch) {
     let is_bare = |part: &points::Table| part.times.is_empty();
     if !batch.tables.iter().any(is_bare) {
         return;
@@ -188,8 +181,10 @@ fn register_bare_series(state: &EngineState, names: (&str, &str), batch: &mut Ba
     if state.replication.feed.is_some() {
         return;
     }
+    let mut bare = Batch { tables: bare };
+    let names = target.use_stored_names(&mut bare);
     // The points are not stored, so there are no rows to keep.
-    let _no_rows = prepare(state, names, Batch { tables: bare }, None);
+    let _no_rows = prepare(state, names, bare, None);
 }
 
 fn settle_conflicts(

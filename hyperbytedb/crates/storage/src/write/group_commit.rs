@@ -17,6 +17,7 @@ use crate::table::Table;
 use crate::wal::{self, Origin};
 use crate::write::admit::{self, Admitted};
 use crate::write::prepare::Prepared;
+use crate::write::target::Target;
 use crate::write::validate::Rejected;
 
 /// The maximum number of requests in one append.
@@ -332,7 +333,7 @@ fn prepared_again(
     pending: Pending,
     dropped: &mut Rejected,
 ) -> Result<Vec<Pending>> {
-    let entry = wal::decode_entry(&pending.entry)
+    let mut entry = wal::decode_entry(&pending.entry)
         .map_err(|message| StorageError::io("cannot prepare again", "a write", message))?;
     if entry.header.origin.log != 0 {
         return Ok(vec![admit::admit_copy(state, pending.entry, entry)]);
@@ -344,9 +345,9 @@ fn prepared_again(
             entry,
         )));
     }
-    let names = (entry.database.as_str(), entry.policy.as_str());
+    let target = Target::of_entry(state, &mut entry)?;
     let batch = (entry.batch, std::mem::take(dropped));
-    match admit::admit(state, names.0, Some(names.1), batch, pending.origin, false)? {
+    match admit::admit(state, &target, batch, pending.origin, false)? {
         Admitted::Nothing(rejected) => {
             *dropped = rejected;
             Ok(Vec::new())

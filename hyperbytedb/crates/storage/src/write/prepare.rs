@@ -1,4 +1,4 @@
-//! Turns a decoded batch into sorted rows: assigns series ids and columns, and sorts.
+//! Turns a decoded batch into sorted rows: assigns series ids and columns, and sorts. All names are stored names.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -66,7 +66,11 @@ pub(crate) fn prepare(
 ) -> Vec<Prepared> {
     let mut prepared = Vec::new();
     for (measurement, mut parts) in by_measurement(batch) {
-        let known = state.schema.read().table_of(names, &measurement).cloned();
+        let known = state
+            .schema
+            .read()
+            .stored_table_of(names, &measurement)
+            .cloned();
         let table = known.unwrap_or_else(|| {
             state.table_or_new(&TableName {
                 database: names.0.to_string(),

@@ -5,7 +5,10 @@ use std::path::{Path, PathBuf};
 
 use crate::changes::Changes;
 use crate::common::{Value, batch, delete, float, of_host, seen, seen_of, table, write};
-use storage::{Engine, EngineConfig, PolicyChange, SeriesPredicate, StorageError, TableName};
+use storage::{
+    Change, Engine, EngineConfig, MeasurementRename, NameChange, PolicyChange, SeriesPredicate,
+    StorageError, TableName,
+};
 
 fn fixture(format: &str) -> PathBuf {
     let fixtures = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures");
@@ -171,10 +174,40 @@ fn a_catalog_of_a_later_format_is_refused() {
     {
         let meta = directory.path().join("meta");
         let catalog = rocksdb::DB::open_default(meta).unwrap();
-        catalog.put(b"v", b"4").unwrap();
+        catalog.put(b"v", b"5").unwrap();
     }
     let refused = Engine::open(EngineConfig::in_directory(directory.path()));
     let error = refused.err().unwrap();
-    assert!(matches!(error, StorageError::LaterFormat { format: 4, .. }));
+    assert!(matches!(error, StorageError::LaterFormat { format: 5, .. }));
     assert!(error.to_string().contains("newer version"));
+}
+
+/// The last version before renames wrote the fixture, and was killed: two integers in a file beside a dropped field, and
+/// a third one only in the WAL.
+#[test]
+fn a_directory_of_format_3_gets_format_4_with_its_first_rename() {
+    let directory = copy_of("format-3");
+    let format = || {
+        let catalog = rocksdb::DB::open_default(directory.path().join("meta"));
+        catalog.unwrap().get(b"v").unwrap().unwrap()
+    };
+    let values =
+        |measurement| Vec::from_iter(seen(&open(directory.path()), measurement).into_values());
+    assert_eq!(values("m"), [1, 3, 2].map(Value::Int));
+    assert_eq!(format(), b"3");
+    let name = NameChange {
+        from: "m".into(),
+        to: "n".into(),
+        ..NameChange::default()
+    };
+    let rename = MeasurementRename {
+        database: "db".into(),
+        name,
+        renames_seen: 0,
+    };
+    open(directory.path())
+        .change(&Change::RenameMeasurement(rename))
+        .unwrap();
+    assert_eq!(values("n"), [1, 3, 2].map(Value::Int));
+    assert_eq!(format(), b"4");
 }

@@ -92,7 +92,7 @@ impl Node {
     fn files(&self, measurement: &str) -> [usize; 2] {
         let tables = self.engine.with_schema(|schema| schema.tables(Some("db")));
         let mut tables = tables.iter();
-        let table = tables.find(|table| table.name.measurement == measurement);
+        let table = tables.find(|table| table.name().measurement == measurement);
         let files = table.unwrap().files();
         let of = |day: i64| {
             files

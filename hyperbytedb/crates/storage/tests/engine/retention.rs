@@ -95,7 +95,7 @@ impl Node {
     /// The earliest point in a file, and the number of files.
     fn files(&self, policy: &str) -> (Option<i64>, usize) {
         let tables = self.engine.with_schema(|schema| schema.tables(Some("db")));
-        let tables = tables.iter().filter(|table| table.name.policy == policy);
+        let tables = tables.iter().filter(|table| table.name().policy == policy);
         let times = tables.flat_map(|table| table.files());
         let times: Vec<i64> = times.map(|file| file.min_time).collect();
         (times.iter().min().copied(), times.len())

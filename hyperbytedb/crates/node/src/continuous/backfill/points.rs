@@ -25,7 +25,7 @@ fn next_time_of(source: &Measurement, schema: &Schema, time: i64) -> Option<i64>
             let pattern = compile_regex(pattern).ok()?;
             let tables = schema.tables(Some(database));
             let tables = tables.iter().filter(|table| {
-                table.name.policy == policy.name && pattern.is_match(&table.name.measurement)
+                table.policy() == policy.name && pattern.is_match(&table.name().measurement)
             });
             tables.filter_map(|table| table.next_time(time)).min()
         }

@@ -121,6 +121,7 @@ fn tombstone(dice: &mut Dice) -> Arc<DatabaseTombstone> {
         _ => SeriesPredicate::Equal("host".into(), format!("h{}", dice.below(HOSTS as u64))),
     };
     let tombstone = Tombstone {
+        renamed: Default::default(),
         version: Version(dice.below(42)),
         policy: None,
         measurements: match dice.below(3) {

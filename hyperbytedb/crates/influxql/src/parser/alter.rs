@@ -1,0 +1,66 @@
+//! `ALTER DATABASE` and `ALTER MEASUREMENT`, which InfluxDB does not have.
+
+use super::{ParseError, Parser, Result};
+use crate::ast::{AlterMeasurement, MeasurementChange, Statement};
+use crate::token::{Keyword, Token};
+
+const RENAME: &str = "RENAME";
+
+impl Parser<'_> {
+    /// `name RENAME TO name`.
+    pub(super) fn parse_alter_database(&mut self) -> Result<Statement> {
+        let from = self.parse_ident()?;
+        if !self.accept_unreserved(RENAME) {
+            return Err(self.unexpected(&[RENAME]));
+        }
+        let to = self.parse_new_name()?;
+        Ok(Statement::RenameDatabase { from, to })
+    }
+
+    /// `name [ON database] change [ON database]`: the database stands where `ALTER RETENTION POLICY` has it, or where
+    /// `SHOW` has it.
+    pub(super) fn parse_alter_measurement(&mut self) -> Result<Statement> {
+        let name = self.parse_ident()?;
+        let before = self.parse_optional_database()?;
+        let change = self.parse_measurement_change()?;
+        let database = match before {
+            Some(before) => Some(before),
+            None => self.parse_optional_database()?,
+        };
+        Ok(Statement::AlterMeasurement(AlterMeasurement {
+            name,
+            database,
+            change,
+        }))
+    }
+
+    fn parse_measurement_change(&mut self) -> Result<MeasurementChange> {
+        if self.accept(Keyword::Drop) {
+            self.parse_dropped_fields()
+        } else if self.accept_unreserved(RENAME) {
+            self.parse_new_name().map(MeasurementChange::Rename)
+        } else {
+            Err(self.unexpected(&["DROP", RENAME]))
+        }
+    }
+
+    /// `TO name`.
+    fn parse_new_name(&mut self) -> Result<String> {
+        self.require(Keyword::To)?;
+        self.parse_ident()
+    }
+
+    fn unexpected(&mut self, expected: &[&str]) -> ParseError {
+        ParseError::unexpected(&self.next_significant(), expected)
+    }
+
+    /// `FIELD name, …`.
+    fn parse_dropped_fields(&mut self) -> Result<MeasurementChange> {
+        self.require(Keyword::Field)?;
+        let mut fields = vec![self.parse_ident()?];
+        while self.accept_token(Token::Comma) {
+            fields.push(self.parse_ident()?);
+        }
+        Ok(MeasurementChange::DropFields(fields))
+    }
+}

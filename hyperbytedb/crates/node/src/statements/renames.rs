@@ -1,0 +1,128 @@
+//! `ALTER DATABASE` and `ALTER MEASUREMENT … RENAME TO`.
+
+use influxql::ast::{CreateContinuousQuery, MeasurementName, Statement};
+use influxql::parse_statement;
+use query::error::QueryError;
+use storage::{BackfillState, Change, MeasurementRename, NameChange, QueryEdit, Schema};
+
+use super::names::{check_name, each_measurement, measurement_not_found};
+use crate::feed::Changes;
+
+/// Renames a database. Writes to the old name are forwarded for `forward_ns`.
+///
+/// # Errors
+/// When the database does not exist, the new name is invalid or taken, or a backfill uses the database.
+pub fn rename_database(
+    (from, to): (&str, &str),
+    forward_ns: i64,
+    changes: &Changes,
+) -> Result<(), QueryError> {
+    check_name(to)?;
+    let rename = |name: &mut String| {
+        if name == from {
+            *name = to.to_string();
+        }
+    };
+    let queries = changes.look(|schema| {
+        schema.database(from)?;
+        edit_queries(schema, |query| {
+            rename(&mut query.database);
+            each_measurement(&mut query.select, &mut |own| {
+                own.database.iter_mut().for_each(rename)
+            });
+        })
+    })?;
+    let (from, to) = (from.to_string(), to.to_string());
+    Ok(changes.make(&Change::RenameDatabase(NameChange {
+        from,
+        to,
+        forward_ns,
+        queries,
+    }))?)
+}
+
+/// Renames a measurement in all policies. Writes to the old name are forwarded for `forward_ns`.
+///
+/// # Errors
+/// When the measurement does not exist, the new name is invalid or taken, or a backfill uses the measurement.
+pub fn rename_measurement(
+    database: &str,
+    (from, to): (&str, &str),
+    forward_ns: i64,
+    changes: &Changes,
+) -> Result<(), QueryError> {
+    // Line protocol could not write to such a measurement.
+    if to.is_empty() || to.contains(char::is_control) {
+        return Err(QueryError::Invalid("invalid name".to_string()));
+    }
+    // A node that lacks points cannot tell whether the name is free.
+    changes.check_whole()?;
+    let rename = changes.look(|schema| {
+        let renames = schema.database(database)?.measurement_names.renames();
+        check_measurement(schema, database, from)?;
+        if check_measurement(schema, database, to).is_ok() {
+            return Err(QueryError::Invalid(format!(
+                "measurement {to:?} already exists: drop or rename it first, or merge both with SELECT INTO"
+            )));
+        }
+        let queries = edit_queries(schema, |query| {
+            each_measurement(&mut query.select, &mut |own| {
+                let has_name = matches!(&own.name, MeasurementName::Name(name) if name == from);
+                if has_name && own.database.as_deref() == Some(database) {
+                    own.name = MeasurementName::Name(to.to_string());
+                }
+            });
+        })?;
+        let (from, to) = (from.to_string(), to.to_string());
+        Ok(MeasurementRename {
+            database: database.to_string(),
+            name: NameChange { from, to, forward_ns, queries },
+            renames_seen: renames.len() as u64,
+        })
+    })?;
+    Ok(changes.make(&Change::RenameMeasurement(rename))?)
+}
+
+/// Checks that a measurement has a series, in one policy or another.
+fn check_measurement(schema: &Schema, database: &str, name: &str) -> Result<(), QueryError> {
+    let tables = schema.tables_of(database, name);
+    match tables.iter().any(|table| table.series_count() > 0) {
+        true => Ok(()),
+        false => Err(measurement_not_found(database, name)),
+    }
+}
+
+/// The new texts of the continuous queries that `edit` changes, in all databases.
+fn edit_queries(
+    schema: &Schema,
+    edit: impl Fn(&mut CreateContinuousQuery),
+) -> Result<Vec<QueryEdit>, QueryError> {
+    let mut edits = Vec::new();
+    for database in schema.databases.values() {
+        for query in &database.continuous_queries {
+            let Ok(Statement::CreateContinuousQuery(before)) = parse_statement(&query.text) else {
+                continue;
+            };
+            let mut after = before.clone();
+            edit(&mut after);
+            if after == before {
+                continue;
+            }
+            // The step that runs now would find no points under the old name, and still count as done.
+            let mut backfills = database
+                .backfills
+                .iter()
+                .filter(|own| own.query == query.name);
+            if backfills.any(|own| own.progress.state == BackfillState::Running) {
+                return Err(QueryError::Invalid(
+                    "a running backfill uses this name: wait for it (SHOW BACKFILLS) or cancel it (KILL BACKFILL)".to_string(),
+                ));
+            }
+            edits.push(QueryEdit {
+                old: query.text.clone(),
+                new: Statement::CreateContinuousQuery(after).to_string(),
+            });
+        }
+    }
+    Ok(edits)
+}
