@@ -143,6 +143,19 @@ impl Client {
         let _document = self.query("", statements);
     }
 
+    /// The error of a statement; panics if it succeeds.
+    #[must_use]
+    pub fn refusal(&self, database: &str, statement: &str) -> String {
+        let reply = self.try_query(database, statement);
+        let document = reply
+            .unwrap_or_else(|error| panic!("{statement}: {error}"))
+            .json();
+        let error = document["results"][0]["error"].as_str();
+        error
+            .unwrap_or_else(|| panic!("{statement}: {document}"))
+            .to_string()
+    }
+
     /// The rows of the first series of the first statement, or none.
     #[must_use]
     pub fn rows(&self, database: &str, statement: &str) -> Vec<Vec<Value>> {

@@ -87,9 +87,8 @@ fn a_wrong_name_is_refused_and_nothing_is_dropped() {
             "database not found",
         ),
     ] {
-        let answer = client.try_query("d", statement).unwrap().json();
-        let error = answer["results"][0]["error"].as_str();
-        assert!(error.unwrap().contains(reason), "{statement}: {answer}");
+        let error = client.refusal("d", statement);
+        assert!(error.contains(reason), "{statement}: {error}");
     }
     assert_eq!(client.rows("d", "SELECT f, g FROM m").len(), 1);
     done(client, "ALTER MEASUREMENT m DROP FIELD f, g ON d");

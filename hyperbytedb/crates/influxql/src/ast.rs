@@ -320,8 +320,19 @@ pub struct AlterMeasurement {
 pub enum MeasurementChange {
     /// `DROP FIELD …, …`: at least one.
     DropFields(Vec<String>),
+    AlterField(AlterField),
     /// `RENAME TO …`
     Rename(String),
+}
+
+/// `ALTER FIELD … TYPE … [FORCE]`
+#[derive(Debug, Clone, PartialEq)]
+pub struct AlterField {
+    pub name: String,
+    /// One of [`DataType::OF_FIELDS`].
+    pub data_type: DataType,
+    /// Accept that the cast changes or hides values.
+    pub force: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -510,6 +521,15 @@ impl BinaryOp {
 }
 
 impl DataType {
+    /// The types that a field can have.
+    pub const OF_FIELDS: [Self; 5] = [
+        Self::Float,
+        Self::Integer,
+        Self::Unsigned,
+        Self::String,
+        Self::Boolean,
+    ];
+
     /// The name in a `::type` cast.
     pub fn name(self) -> &'static str {
         match self {

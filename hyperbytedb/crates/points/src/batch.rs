@@ -65,6 +65,23 @@ pub enum FieldType {
     Boolean,
 }
 
+impl FieldType {
+    /// All types, in their order.
+    pub const ALL: [Self; 5] = [
+        Self::Float,
+        Self::Integer,
+        Self::Unsigned,
+        Self::String,
+        Self::Boolean,
+    ];
+
+    /// The type that prints as `name`.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|own| own.to_string() == name)
+    }
+}
+
 impl fmt::Display for FieldType {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {

@@ -23,6 +23,7 @@ use crate::error::Result;
 use crate::files::FileHandle;
 use crate::quarantine;
 use crate::read::series_walk::{KeyTest, SeriesWalk, Walk};
+use crate::rows::retyped::Retyped;
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
@@ -42,6 +43,8 @@ pub(crate) struct Compared<'a> {
     table: &'a Table,
     files: Vec<Arc<FileHandle>>,
     columns: Vec<ColumnDef>,
+    /// For exports. Nodes compare and exchange values as they were written.
+    retyped: Retyped,
     tombstones: Vec<Arc<DatabaseTombstone>>,
 }
 
@@ -53,11 +56,13 @@ impl<'a> Compared<'a> {
             files.any(|file| stone.concerns_file(file))
         };
         let stones = inner.tombstones.iter().map(|held| held.stone.clone());
+        let (columns, retyped) = inner.read_columns();
         Self {
             state,
             table,
             files: inner.files.clone(),
-            columns: inner.columns.clone(),
+            columns,
+            retyped,
             tombstones: stones.filter(concerns).collect(),
         }
     }

@@ -45,13 +45,16 @@ mod write;
 pub use anti_entropy::{Cell, DigestQuery};
 pub use catalog::Identity;
 pub use catalog::applied::{Applied, AppliedResult, Refusal};
-pub use catalog::change::{BackfillStep, Change, MeasurementRename, NameChange, QueryEdit};
+pub use catalog::change::{
+    BackfillStep, Change, FieldChange, MeasurementRename, NameChange, QueryEdit,
+};
 pub use catalog::database::{Database, Policy, PolicyChange, shard_duration_for, shard_group};
 pub use catalog::file::{FileEntry, tag_column};
 pub use catalog::names::{MeasurementNames, Rename};
 pub use catalog::record::{
-    Backfill, BackfillProgress, BackfillRange, BackfillState, ColumnDef, ContinuousQuery, LastRun,
-    MeasurementScope, Privilege, SeriesPredicate, Subscription, TableName, Tombstone, User,
+    Backfill, BackfillProgress, BackfillRange, BackfillState, ColumnDef, ContinuousQuery,
+    DeclaredType, LastRun, MeasurementScope, Privilege, SeriesPredicate, Subscription, TableName,
+    Tombstone, User,
 };
 pub use catalog::snapshot::SchemaSnapshot;
 pub use clock::{HybridClock, MonotonicClock, SystemClock, Version, WallClock};
@@ -69,6 +72,7 @@ pub use lock::{DirectoryLock, LOCK_FILE};
 pub use memtable::run::SortedRun;
 pub use metrics::WorkDone;
 pub use parquet::row_group::tag_array;
+pub use read::cast_report::{CastReport, LossyValue};
 pub use read::file_part::{FilePart, Presence};
 pub use read::merge_part::{MergePart, ReadPlan};
 pub use read::run_part::RunPart;

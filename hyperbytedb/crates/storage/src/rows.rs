@@ -11,8 +11,10 @@ use points::FieldType;
 use crate::clock::Version;
 use crate::series::SeriesId;
 
+pub mod cast;
 pub mod convert;
 pub mod merge;
+pub mod retyped;
 
 /// Numbers a field column (a name with a type) within its measurement.
 pub type ColumnId = u32;

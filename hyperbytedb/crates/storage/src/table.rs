@@ -1,6 +1,6 @@
 //! One measurement in one retention policy: its schema, series, memtable and files.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Instant;
@@ -8,7 +8,7 @@ use std::time::Instant;
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use crate::catalog::database::Database;
-use crate::catalog::record::{ColumnDef, TableName};
+use crate::catalog::record::{ColumnDef, DeclaredType, TableName};
 use crate::clock::Version;
 use crate::files::FileHandle;
 use crate::memtable::Memtable;
@@ -45,6 +45,8 @@ pub(crate) struct TableInner {
     by_name: HashMap<String, Vec<ColumnId>>,
     /// Columns of dropped fields, which have no later value. They are not in `by_name`.
     pub dropped_columns: BTreeSet<ColumnId>,
+    /// By field.
+    pub declared_types: BTreeMap<String, DeclaredType>,
     pub series: SeriesIndex,
     pub memtable: Memtable,
     /// Runs that are being flushed.
@@ -103,6 +105,8 @@ impl Table {
     /// Takes over what the record of its database says about the table.
     pub(crate) fn follow(&self, database: &Database) {
         *self.name.write() = Arc::new(database.current_name_of(&self.stored));
+        let types = database.declared_types.get(&self.stored.measurement);
+        self.write().declared_types = types.cloned().unwrap_or_default();
     }
 
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, TableInner> {

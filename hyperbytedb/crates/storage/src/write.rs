@@ -1,7 +1,7 @@
 //! The write path: which points of a batch are accepted, how they become rows, and how rows are committed.
 
 pub(crate) mod admit;
-mod dropped_fields;
+pub(crate) mod dropped_fields;
 pub(crate) mod group_commit;
 mod limits;
 pub(crate) mod prepare;

@@ -1,7 +1,7 @@
 //! `ALTER DATABASE` and `ALTER MEASUREMENT`, which InfluxDB does not have.
 
 use super::{ParseError, Parser, Result};
-use crate::ast::{AlterMeasurement, MeasurementChange, Statement};
+use crate::ast::{AlterField, AlterMeasurement, DataType, MeasurementChange, Statement};
 use crate::token::{Keyword, Token};
 
 const RENAME: &str = "RENAME";
@@ -10,9 +10,7 @@ impl Parser<'_> {
     /// `name RENAME TO name`.
     pub(super) fn parse_alter_database(&mut self) -> Result<Statement> {
         let from = self.parse_ident()?;
-        if !self.accept_unreserved(RENAME) {
-            return Err(self.unexpected(&[RENAME]));
-        }
+        self.require_unreserved(RENAME)?;
         let to = self.parse_new_name()?;
         Ok(Statement::RenameDatabase { from, to })
     }
@@ -35,19 +33,45 @@ impl Parser<'_> {
     }
 
     fn parse_measurement_change(&mut self) -> Result<MeasurementChange> {
-        if self.accept(Keyword::Drop) {
+        if self.accept(Keyword::Alter) {
+            self.parse_alter_field().map(MeasurementChange::AlterField)
+        } else if self.accept(Keyword::Drop) {
             self.parse_dropped_fields()
         } else if self.accept_unreserved(RENAME) {
             self.parse_new_name().map(MeasurementChange::Rename)
         } else {
-            Err(self.unexpected(&["DROP", RENAME]))
+            Err(self.unexpected(&["ALTER", "DROP", RENAME]))
         }
+    }
+
+    /// `FIELD name TYPE type [FORCE]`.
+    fn parse_alter_field(&mut self) -> Result<AlterField> {
+        self.require(Keyword::Field)?;
+        let name = self.parse_ident()?;
+        self.require_unreserved("TYPE")?;
+        let mut types = DataType::OF_FIELDS.into_iter();
+        let Some(data_type) = types.find(|own| self.accept_unreserved(own.name())) else {
+            return Err(self.unexpected(&DataType::OF_FIELDS.map(DataType::name)));
+        };
+        let force = self.accept_unreserved("FORCE");
+        Ok(AlterField {
+            name,
+            data_type,
+            force,
+        })
     }
 
     /// `TO name`.
     fn parse_new_name(&mut self) -> Result<String> {
         self.require(Keyword::To)?;
         self.parse_ident()
+    }
+
+    fn require_unreserved(&mut self, word: &str) -> Result<()> {
+        match self.accept_unreserved(word) {
+            true => Ok(()),
+            false => Err(self.unexpected(&[word])),
+        }
     }
 
     fn unexpected(&mut self, expected: &[&str]) -> ParseError {

@@ -170,6 +170,14 @@ const MISTAKES: &[(&str, &str)] = &[
         "ALTER RETENTION POLICY p ON d",
         "found EOF, expected DURATION, REPLICATION, SHARD, DEFAULT, FUTURE, PAST at line 1, char 31",
     ),
+    (
+        "ALTER DATABASE d TO e",
+        "found TO, expected RENAME at line 1, char 18",
+    ),
+    (
+        "ALTER MEASUREMENT m ALTER FIELD f TYPE int",
+        "found int, expected float, integer, unsigned, string, boolean at line 1, char 40",
+    ),
     ("ALTER x", "found x, expected RETENTION at line 1, char 7"),
     (
         "ALTER MEASUREMENT m DROP TAG t",

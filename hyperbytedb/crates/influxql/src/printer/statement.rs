@@ -132,6 +132,11 @@ impl Printer<'_, '_> {
         self.named("ALTER MEASUREMENT ", &alter.name)?;
         self.optional_name(" ON ", alter.database.as_deref())?;
         match &alter.change {
+            MeasurementChange::AlterField(field) => {
+                self.named(" ALTER FIELD ", &field.name)?;
+                let force = if field.force { " FORCE" } else { "" };
+                write!(self.out, " TYPE {}{force}", field.data_type.name())
+            }
             MeasurementChange::Rename(to) => self.named(" RENAME TO ", to),
             MeasurementChange::DropFields(fields) => {
                 self.clause(" DROP FIELD ", fields, |printer, field| {

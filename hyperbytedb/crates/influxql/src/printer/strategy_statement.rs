@@ -9,11 +9,11 @@ use super::strategy::{
     regex, select, sort, text,
 };
 use crate::ast::{
-    AlterMeasurement, AlterRetentionPolicy, BackfillClause, CreateContinuousQuery, CreateDatabase,
-    CreateRetentionPolicy, CreateSubscription, DeleteSeries, Expr, Grant, Measurement,
-    MeasurementChange, MeasurementName, PolicyOptions, Privilege, Show, ShowCardinality,
-    ShowMeasurements, ShowTagKeys, ShowTagValues, ShowTagValuesCardinality, Source, Statement,
-    TagKeyFilter,
+    AlterField, AlterMeasurement, AlterRetentionPolicy, BackfillClause, CreateContinuousQuery,
+    CreateDatabase, CreateRetentionPolicy, CreateSubscription, DataType, DeleteSeries, Expr, Grant,
+    Measurement, MeasurementChange, MeasurementName, PolicyOptions, Privilege, Show,
+    ShowCardinality, ShowMeasurements, ShowTagKeys, ShowTagValues, ShowTagValuesCardinality,
+    Source, Statement, TagKeyFilter,
 };
 use crate::period::Period;
 
@@ -244,7 +244,15 @@ fn delete() -> impl Strategy<Value = DeleteSeries> {
 }
 
 fn alter_measurement() -> impl Strategy<Value = Statement> {
+    let data_type = proptest::sample::select(DataType::OF_FIELDS.to_vec());
+    let field =
+        (name(), data_type, any::<bool>()).prop_map(|(name, data_type, force)| AlterField {
+            name,
+            data_type,
+            force,
+        });
     let change = prop_oneof![
+        field.prop_map(MeasurementChange::AlterField),
         vec(name(), 1..3).prop_map(MeasurementChange::DropFields),
         name().prop_map(MeasurementChange::Rename),
     ];

@@ -1,7 +1,8 @@
 //! The changes of `ALTER DATABASE` and `ALTER MEASUREMENT` as messages.
 
+use points::FieldType;
 use proto::v1::{self, change::Kind};
-use storage::{Change, MeasurementRename, NameChange, QueryEdit};
+use storage::{Change, DeclaredType, FieldChange, MeasurementRename, NameChange, QueryEdit};
 
 pub fn of_database_rename(name: NameChange) -> Kind {
     Kind::RenameDatabase(of_name(name))
@@ -26,6 +27,27 @@ pub fn measurement_rename(rename: v1::RenameMeasurement) -> Result<Change, Strin
         database: rename.database,
         name: name_change(rename.name.ok_or("a rename without names")?),
         renames_seen: rename.renames_seen,
+    }))
+}
+
+pub fn of_field_change(change: FieldChange) -> Kind {
+    Kind::AlterField(v1::AlterField {
+        database: change.database,
+        measurement: change.measurement,
+        field: change.field,
+        field_type: change.declared.0.to_string(),
+    })
+}
+
+/// # Errors
+/// When this version does not know the type.
+pub fn field_change(alter: v1::AlterField) -> Result<Change, String> {
+    let field_type = FieldType::named(&alter.field_type);
+    Ok(Change::AlterField(FieldChange {
+        database: alter.database,
+        measurement: alter.measurement,
+        field: alter.field,
+        declared: DeclaredType(field_type.ok_or("a type that is not known to this version")?),
     }))
 }
 

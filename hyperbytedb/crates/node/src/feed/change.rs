@@ -162,6 +162,7 @@ impl Cluster {
             | Change::DropPolicy { .. }
             | Change::DropMeasurement { .. }
             | Change::DropFields { .. }
+            | Change::AlterField(_)
             | Change::RenameDatabase(_)
             | Change::RenameMeasurement(_)
             | Change::Delete { .. } => true,

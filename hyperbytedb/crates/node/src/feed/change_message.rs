@@ -51,6 +51,7 @@ pub(super) fn to_message(change: &Change) -> Result<v1::Change, FeedError> {
             measurement,
             fields,
         } => drop_fields_message(database, measurement, fields),
+        Change::AlterField(change) => alter_message::of_field_change(change),
         Change::RenameDatabase(name) => alter_message::of_database_rename(name),
         Change::RenameMeasurement(rename) => alter_message::of_measurement_rename(rename),
         Change::CreateUser { name, hash, admin } => {
@@ -278,6 +279,7 @@ pub(super) fn of_message(kind: Option<Kind>) -> Result<Change, String> {
                 measurement: drop.measurement,
                 fields: drop.fields,
             },
+            Kind::AlterField(alter) => alter_message::field_change(alter)?,
             Kind::RenameDatabase(name) => alter_message::database_rename(name),
             Kind::RenameMeasurement(rename) => alter_message::measurement_rename(rename)?,
             Kind::CreateUser(create) => Change::CreateUser {
@@ -491,6 +493,12 @@ mod tests {
             }],
         };
         vec![
+            Change::AlterField(storage::FieldChange {
+                database: text("db"),
+                measurement: text("m"),
+                field: text("f"),
+                declared: storage::DeclaredType(points::FieldType::Unsigned),
+            }),
             Change::RenameDatabase(name.clone()),
             Change::RenameMeasurement(storage::MeasurementRename {
                 database: text("db"),

@@ -1,50 +1,129 @@
 //! `ALTER MEASUREMENT`, which InfluxDB does not have.
 
-use influxql::ast::{AlterMeasurement, MeasurementChange};
+use chrono::{DateTime, SecondsFormat};
+use influxql::ast::{AlterField, AlterMeasurement, MeasurementChange};
+use points::FieldType;
 use proto::limits::FIELDS_MAX;
 use query::context::QueryContext;
 use query::error::QueryError;
-use storage::{Change, Schema};
+use query::output::SeriesChunk;
+use query::output::table::{TableBuilder, count};
+use storage::{CastReport, Change, DeclaredType, Engine, FieldChange, LossyValue, Schema};
 
 use super::names::measurement_not_found;
 use super::renames::rename_measurement;
 use crate::feed::Changes;
 
-/// Executes `ALTER MEASUREMENT`.
+/// Executes `ALTER MEASUREMENT`. After a rename, writes to the old name are forwarded for `forward_ns`.
 ///
 /// # Errors
-/// When the database, the measurement or a field does not exist.
+/// When the database, the measurement or a field does not exist, or the change is refused.
 pub fn alter(
     alter: &AlterMeasurement,
     forward_ns: i64,
-    changes: &Changes,
+    (engine, changes): (&Engine, &Changes),
     context: &QueryContext,
-) -> Result<(), QueryError> {
+) -> Result<Vec<SeriesChunk>, QueryError> {
     let database = alter.database.as_ref().unwrap_or(&context.database);
     if database.is_empty() {
         return Err(QueryError::DatabaseRequired);
     }
+    let names = (database.as_str(), alter.name.as_str());
     match &alter.change {
+        MeasurementChange::AlterField(field) => {
+            let report = alter_field(names, field, (engine, changes), context)?;
+            let mut table = TableBuilder::new("result", &["cast", "rounded", "changed", "hidden"]);
+            table.push(
+                [report.cast, report.rounded, report.changed, report.hidden]
+                    .map(count)
+                    .into(),
+            );
+            return Ok(vec![table.finish()]);
+        }
+        MeasurementChange::DropFields(fields) => drop_fields(names, fields, changes)?,
         MeasurementChange::Rename(to) => {
             rename_measurement(database, (&alter.name, to), forward_ns, changes)?
         }
-        MeasurementChange::DropFields(fields) => {
-            if fields.len() > FIELDS_MAX {
-                return Err(QueryError::Invalid(format!(
-                    "{} fields: drop at most {FIELDS_MAX} in one statement",
-                    fields.len()
-                )));
-            }
-            // A name with a typing error would otherwise seem to be dropped.
-            changes.look(|schema| has_fields(schema, (database, &alter.name), fields))?;
-            changes.make(&Change::DropFields {
-                database: database.clone(),
-                measurement: alter.name.clone(),
-                fields: fields.clone(),
-            })?;
+    }
+    Ok(Vec::new())
+}
+
+/// Declares the type of a field, unless its values do not fit. Returns what that does to them.
+fn alter_field(
+    (database, measurement): (&str, &str),
+    field: &AlterField,
+    (engine, changes): (&Engine, &Changes),
+    context: &QueryContext,
+) -> Result<CastReport, QueryError> {
+    let (name, type_name) = (&field.name, field.data_type.name());
+    let field_type = FieldType::named(type_name)
+        .ok_or_else(|| QueryError::Invalid(format!("no field has the type {type_name}")))?;
+    changes.check_whole()?;
+    let tables = changes.look(|schema| {
+        has_fields(schema, (database, measurement), std::slice::from_ref(name))?;
+        Ok(schema.tables_of(database, measurement))
+    })?;
+    // The time limit of queries would make the statement impossible for a field with years of values.
+    let context = QueryContext {
+        deadline: None,
+        ..context.clone()
+    };
+    let mut report = CastReport::default();
+    for table in tables {
+        if let Some(view) = engine.read_view(&table.name(), (i64::MIN, i64::MAX))? {
+            report.add(view, (name, field_type), || context.check())?;
         }
     }
-    Ok(())
+    if !field.force && !report.examples.is_empty() {
+        let examples: Vec<String> = report.examples.iter().map(describe).collect();
+        return Err(QueryError::Invalid(format!(
+            "the type {field_type} would change {} and hide {} of the values of field {name:?}, such as {}; add FORCE \
+             to accept that: the values stay stored as they are",
+            report.changed,
+            report.hidden,
+            examples.join(", ")
+        )));
+    }
+    changes.make(&Change::AlterField(FieldChange {
+        database: database.to_string(),
+        measurement: measurement.to_string(),
+        field: name.clone(),
+        declared: DeclaredType(field_type),
+    }))?;
+    Ok(report)
+}
+
+/// A value with the time and the tags by which a query finds it.
+fn describe(lossy: &LossyValue) -> String {
+    let time =
+        DateTime::from_timestamp_nanos(lossy.time).to_rfc3339_opts(SecondsFormat::AutoSi, true);
+    let tags = lossy
+        .tags
+        .0
+        .iter()
+        .map(|(key, value)| format!("{key}={value}"));
+    let place: Vec<String> = [time].into_iter().chain(tags).collect();
+    format!("{:?} ({})", lossy.value, place.join(" "))
+}
+
+fn drop_fields(
+    (database, measurement): (&str, &str),
+    fields: &[String],
+    changes: &Changes,
+) -> Result<(), QueryError> {
+    if fields.len() > FIELDS_MAX {
+        return Err(QueryError::Invalid(format!(
+            "{} fields: drop at most {FIELDS_MAX} in one statement",
+            fields.len()
+        )));
+    }
+    // A name with a typing error would otherwise seem to be dropped.
+    changes.look(|schema| has_fields(schema, (database, measurement), fields))?;
+    Ok(changes.make(&Change::DropFields {
+        database: database.to_string(),
+        measurement: measurement.to_string(),
+        fields: fields.to_vec(),
+    })?)
 }
 
 /// Checks that a measurement has some fields, in one policy or another.
@@ -53,20 +132,19 @@ fn has_fields(
     (database, measurement): (&str, &str),
     fields: &[String],
 ) -> Result<(), QueryError> {
-    schema.database(database)?;
+    let record = schema.database(database)?;
     let tables = schema.tables_of(database, measurement);
-    if tables.is_empty() {
-        return Err(measurement_not_found(database, measurement));
-    }
     let has_field = |name: &String| {
         let mut fields = tables.iter().flat_map(|table| table.fields());
-        fields.any(|(field, _)| field == *name)
+        // A declared type outlives the last value of its field.
+        fields.any(|(field, _)| field == *name) || record.declared_type(measurement, name).is_some()
     };
     let has_tag = |name: &String| tables.iter().any(|table| table.tag_keys().contains(name));
     match fields.iter().find(|name| !has_field(name)) {
         None => Ok(()),
+        Some(_) if tables.is_empty() => Err(measurement_not_found(database, measurement)),
         Some(tag) if has_tag(tag) => Err(QueryError::Invalid(format!(
-            "{tag:?} is a tag of measurement {measurement:?}, and only fields can be dropped"
+            "{tag:?} is a tag of measurement {measurement:?}, and only fields can be altered or dropped"
         ))),
         Some(missing) => Err(QueryError::Invalid(format!(
             "field not found: {missing:?} on measurement {measurement:?}; SHOW FIELD KEYS lists its fields"

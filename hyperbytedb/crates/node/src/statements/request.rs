@@ -241,8 +241,8 @@ impl<'a> Execution<'a> {
         let identity = &self.request.identity;
         let output = match kind_of(statement).executor {
             Executor::Change => {
-                schema::apply(statement, service.catalog(), context, identity)?;
-                StatementOutput::Series(Vec::new())
+                let report = schema::apply(statement, service.catalog(), context, identity)?;
+                StatementOutput::Series(report)
             }
             Executor::Kill => {
                 service.kill(statement)?;

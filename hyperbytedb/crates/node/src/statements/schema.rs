@@ -40,9 +40,12 @@ pub fn apply(
     catalog: SchemaContext<'_>,
     context: &QueryContext,
     identity: &Identity,
-) -> Result<(), QueryError> {
+) -> Result<Vec<SeriesChunk>, QueryError> {
     let (engine, changes) = (catalog.engine, catalog.changes);
     match statement {
+        Statement::AlterMeasurement(alter) => {
+            return measurements::alter(alter, catalog.forward_ns, (engine, changes), context);
+        }
         Statement::CreateContinuousQuery(create) => {
             continuous_queries::create(create, identity.name(), engine.now_ns(), changes)?
         }
@@ -85,7 +88,7 @@ pub fn apply(
         Statement::DropShard { id } => catalog.shards.drop_shard(*id, engine, changes)?,
         other => apply_schema(other, catalog, context)?,
     }
-    Ok(())
+    Ok(Vec::new())
 }
 
 /// Answers a `SHOW` statement from the catalog's records other than points.
@@ -149,9 +152,6 @@ fn apply_schema(
                 database,
                 name: name.clone(),
             })?;
-        }
-        Statement::AlterMeasurement(alter) => {
-            measurements::alter(alter, catalog.forward_ns, changes, context)?
         }
         Statement::RenameDatabase { from, to } => {
             renames::rename_database((from, to), catalog.forward_ns, changes)?

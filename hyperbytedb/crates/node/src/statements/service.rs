@@ -231,7 +231,7 @@ impl QueryService {
     fn change(&self, statement: &Statement, database: String) -> Result<(), QueryError> {
         let context = self.context(database, None, Arc::default());
         let identity = &Identity::Server;
-        schema::apply(statement, self.catalog(), &context, identity)
+        schema::apply(statement, self.catalog(), &context, identity).map(drop)
     }
 
     /// Executes an internal statement of the server on the calling thread and discards its result.

@@ -17,6 +17,7 @@ use crate::read::series_walk::Portion;
 use crate::rows::Column;
 use crate::series::decode_key;
 use crate::wal::{RowVersions, encode_rows};
+use crate::write::dropped_fields::remove_empty_rows;
 
 /// Passes the rows of some hours (both ends included) with their versions to `hand_on`, until it returns false. Selects
 /// the series with the given hashes, or all if there are none.
@@ -53,8 +54,13 @@ pub(crate) fn visit_points(
 ) -> Result<()> {
     let files = compared.files_within(time);
     let mut walk = compared.walk(&files, time, None)?;
-    while let Some(portion) = walk.next_portion()? {
-        let (batch, _) = batch_of(name, portion, &compared.columns);
+    while let Some(mut portion) = walk.next_portion()? {
+        portion.rows = compared.retyped.cast(portion.rows);
+        let (mut batch, _) = batch_of(name, portion, &compared.columns);
+        if !compared.retyped.0.is_empty() {
+            // A cast may hide the only value of a point.
+            batch.tables.iter_mut().for_each(remove_empty_rows);
+        }
         if !batch.tables.into_iter().all(&mut *hand_on) {
             break;
         }

@@ -182,15 +182,7 @@ fn take_columns(file: &mut FileEntry, footer: &Footer) -> std::result::Result<()
             file.tag_keys.push(role.name);
             continue;
         }
-        let types = [
-            FieldType::Float,
-            FieldType::Integer,
-            FieldType::Unsigned,
-            FieldType::String,
-            FieldType::Boolean,
-        ];
-        let named = |own: &FieldType| Some(own.to_string()) == role.field_type;
-        let field_type = types.into_iter().find(named);
+        let field_type = role.field_type.as_deref().and_then(FieldType::named);
         file.columns.push(ColumnDef {
             field_type: field_type.ok_or("a field has no type that is known")?,
             name: role.name,

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::catalog::database::PolicyChange;
 use crate::catalog::record::{
-    BackfillProgress, BackfillRange, ContinuousQuery, MeasurementScope, Privilege, SeriesPredicate,
-    Subscription,
+    BackfillProgress, BackfillRange, ContinuousQuery, DeclaredType, MeasurementScope, Privilege,
+    SeriesPredicate, Subscription,
 };
 use crate::clock::Version;
 
@@ -58,6 +58,7 @@ pub enum Change {
         measurement: String,
         fields: Vec<String>,
     },
+    AlterField(FieldChange),
     RenameDatabase(NameChange),
     RenameMeasurement(MeasurementRename),
     CreateUser {
@@ -117,6 +118,15 @@ impl Change {
     pub fn concerns_points(&self) -> bool {
         !matches!(self, Change::Backfill { .. })
     }
+}
+
+/// A new type for a field, in all policies.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct FieldChange {
+    pub database: String,
+    pub measurement: String,
+    pub field: String,
+    pub declared: DeclaredType,
 }
 
 /// A new name for a database or a measurement.

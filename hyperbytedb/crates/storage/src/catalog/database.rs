@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::names::MeasurementNames;
-use crate::catalog::record::{Backfill, ContinuousQuery, Subscription, TableName};
+use crate::catalog::record::{Backfill, ContinuousQuery, DeclaredType, Subscription, TableName};
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
 
@@ -59,6 +59,9 @@ pub struct Database {
     pub old_names: BTreeMap<String, i64>,
     #[serde(default, skip_serializing_if = "MeasurementNames::is_empty")]
     pub measurement_names: MeasurementNames,
+    /// By the stored name of the measurement, then by field.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub declared_types: BTreeMap<String, BTreeMap<String, DeclaredType>>,
 }
 
 /// The options that a statement gives for a policy; `None` for each one that it leaves out.
@@ -278,7 +281,27 @@ impl Database {
     /// Returns true if users see its data in another way than it is stored.
     #[must_use]
     pub fn is_altered(&self) -> bool {
-        self.stored_as.is_some() || !self.measurement_names.is_empty()
+        self.stored_as.is_some()
+            || !self.measurement_names.is_empty()
+            || !self.declared_types.is_empty()
+    }
+
+    /// The type that `ALTER FIELD` gave a field.
+    #[must_use]
+    pub fn declared_type(&self, measurement: &str, field: &str) -> Option<DeclaredType> {
+        let types = self
+            .declared_types
+            .get(self.measurement_names.stored(measurement))?;
+        types.get(field).copied()
+    }
+
+    /// Forgets the declared types of a measurement's dropped fields.
+    pub(crate) fn forget_types(&mut self, measurement: &str, is_dropped: impl Fn(&String) -> bool) {
+        let stored = self.measurement_names.stored(measurement);
+        if let Some(types) = self.declared_types.get_mut(stored) {
+            types.retain(|field, _| !is_dropped(field));
+        }
+        self.declared_types.retain(|_, types| !types.is_empty());
     }
 
     /// Finds a policy by name; an empty name means the default policy.

@@ -29,6 +29,10 @@ pub struct ColumnDef {
     pub physical: String,
 }
 
+/// The type that `ALTER FIELD` gave a field. Writes must have it, and readers get all values in it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeclaredType(#[serde(with = "field_type")] pub FieldType);
+
 /// The measurements of a database that a delete applies to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MeasurementScope {
@@ -278,16 +282,8 @@ mod field_type {
 
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<FieldType, D::Error> {
         let text = String::deserialize(deserializer)?;
-        [
-            FieldType::Float,
-            FieldType::Integer,
-            FieldType::Unsigned,
-            FieldType::String,
-            FieldType::Boolean,
-        ]
-        .into_iter()
-        .find(|candidate| candidate.to_string() == text)
-        .ok_or_else(|| D::Error::custom(format!("unknown field type {text}")))
+        FieldType::named(&text)
+            .ok_or_else(|| D::Error::custom(format!("unknown field type {text}")))
     }
 }
 

@@ -17,6 +17,7 @@ use crate::metrics::Merged;
 use crate::parquet::ROW_GROUP_ROWS;
 use crate::parquet::writer::{FieldColumn, FileSpec, FileWriter, tag_columns};
 use crate::read::series_walk::{Portion, SeriesWalk, Walk};
+use crate::rows::retyped::Retyped;
 use crate::rows::{ColumnId, Rows};
 use crate::series::SeriesId;
 use crate::state::EngineState;
@@ -56,6 +57,7 @@ impl From<StorageError> for Stopped {
 struct Inputs {
     files: Vec<Arc<FileHandle>>,
     columns: Vec<ColumnDef>,
+    retyped: Retyped,
     tombstones: Vec<Arc<DatabaseTombstone>>,
     /// The number of the table's last delete.
     clean_seq: u64,
@@ -149,8 +151,10 @@ fn snapshot(table: &Table, ids: &[u64], kept_since: i64) -> Option<Inputs> {
     let concerns = |stone: &&ResolvedTombstone| files.iter().any(|file| stone.concerns_file(file));
     let concerned = inner.tombstones.iter().filter(concerns);
     let tombstones = concerned.map(|stone| stone.stone.clone()).collect();
+    let (columns, retyped) = inner.read_columns();
     Some(Inputs {
-        columns: inner.columns.clone(),
+        columns,
+        retyped,
         tombstones,
         clean_seq: inner.tombstones.newest_seq(),
         kept_since: match earliest {
@@ -228,7 +232,10 @@ impl<'a> Outputs<'a> {
     }
 
     fn push(&mut self, portion: Portion) -> Result<()> {
-        let Portion { keys, rows } = portion;
+        let Portion { keys, mut rows } = portion;
+        if !self.state.config.layout.keep_versions {
+            self.inputs.retyped.remove_overwritten(&mut rows);
+        }
         let key_of = |id: SeriesId| keys[id as usize].clone();
         if self.writers.len() == 1 {
             return self.writer(0)?.push(&rows, &key_of);

@@ -59,6 +59,7 @@ pub(crate) fn perform(state: &EngineState, order: &Order<'_>, change: &Change) -
             measurement,
             fields,
         } => field::drop_fields(state, order, database, measurement, fields),
+        Change::AlterField(change) => field::alter_field(state, order, change),
         Change::RenameDatabase(name) => rename::rename_database(state, order, name),
         Change::RenameMeasurement(change) => rename::rename_measurement(state, order, change),
         Change::CreateUser { name, hash, admin } => {

@@ -14,9 +14,9 @@ use crate::catalog::CatalogTransaction;
 use crate::catalog::database::Database;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate, Tombstone};
 use crate::clock::Version;
-use crate::ddl::Order;
 use crate::ddl::field::free_fields;
 use crate::ddl::forget::{forget_table, forget_unwritten, forget_without_points};
+use crate::ddl::{Order, save};
 use crate::error::Result;
 use crate::state::{EngineState, Unsettled, Watched};
 use crate::table::Table;
@@ -55,11 +55,18 @@ pub(crate) fn delete(state: &EngineState, order: &Order<'_>, delete: &Delete<'_>
     let (stone, tables) = {
         let positions = state.positions.lock();
         // The names may belong to other tables by now.
-        let (record, tables) = bind(state, delete.database, &mut stone)?;
+        let (mut record, tables) = bind(state, delete.database, &mut stone)?;
         let database = &record.stored_name().to_string();
         met.retain(|(table, _)| {
             table.stored.database == *database && stone.concerns_table(&table.stored)
         });
+        let record = match delete.measurements {
+            MeasurementScope::Fields(measurement, fields) => {
+                record.forget_types(measurement, |field| fields.contains(field));
+                Some(record)
+            }
+            _ => None,
+        };
         let mut meets = |table: &Arc<Table>| {
             let inner = table.read();
             let known = met.iter_mut().find(|(own, _)| Arc::ptr_eq(own, table));
@@ -71,18 +78,24 @@ pub(crate) fn delete(state: &EngineState, order: &Order<'_>, delete: &Delete<'_>
         // Where writes of other nodes may arrive late, the tombstone must wait for them, even if it matches nothing
         // now.
         if !state.config.layout.keep_versions && !tables.iter().any(&mut meets) {
-            return Ok(());
+            return record.map_or(Ok(()), |record| save(state, order, record));
         }
         stamp(state, &mut stone, delete.version, positions.visible);
         let stone = Arc::new(stone);
         let mut changes = CatalogTransaction::default();
         let covered = add_tombstone(state, &mut changes, database, &stone);
+        if let Some(record) = &record {
+            changes.database(record);
+        }
         order.commit(state, changes)?;
         let mut schema = state.schema.write();
         for (table, met) in met {
             table.write().push_tombstone(stone.clone(), Some(met));
         }
         schema.push_tombstone(database, &stone);
+        if let Some(record) = record {
+            schema.set_database(record);
+        }
         // They are removed last, so that a reader in between sees at least one of them.
         schema.forget_tombstones(database, &covered);
         let tables = watched(&stone, tables);

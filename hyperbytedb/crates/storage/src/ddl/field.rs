@@ -1,10 +1,12 @@
-//! ALTER MEASUREMENT … DROP FIELD: a delete of all values of some fields, after which their types are free.
+//! ALTER FIELD, which declares a type, and DROP FIELD: a delete of all values of some fields, after which their types
+//! are free.
 
 use std::sync::Arc;
 
+use crate::catalog::change::FieldChange;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate};
-use crate::ddl::Order;
 use crate::ddl::delete::{Delete, delete};
+use crate::ddl::{Order, save};
 use crate::error::Result;
 use crate::files::FileHandle;
 use crate::read::series_walk::{SeriesWalk, Walk};
@@ -17,6 +19,20 @@ use crate::table::tombstone::DatabaseTombstone;
 const PORTION_ROWS: u64 = 1 << 16;
 /// The approximate memory for these rows in bytes.
 const PORTION_BYTES: u64 = 16 << 20;
+
+/// Declares the type of a field in all policies of a database.
+pub(crate) fn alter_field(
+    state: &EngineState,
+    order: &Order<'_>,
+    change: &FieldChange,
+) -> Result<()> {
+    let _positions = state.positions.lock();
+    let mut record = state.schema.read().database(&change.database)?.clone();
+    let stored = record.measurement_names.stored(&change.measurement);
+    let types = record.declared_types.entry(stored.to_string()).or_default();
+    types.insert(change.field.clone(), change.declared);
+    save(state, order, record)
+}
 
 /// Drops fields of a measurement in all policies of a database.
 pub(crate) fn drop_fields(

@@ -31,6 +31,7 @@ pub(crate) fn drop_measurement(
         let positions = state.positions.lock();
         let (mut record, tables) = bind(state, database, &mut stone)?;
         record.measurement_names.release(measurement);
+        record.forget_types(measurement, |_| true);
         let database = &record.stored_name().to_string();
         stamp(state, &mut stone, order.version, positions.visible);
         let stone = Arc::new(stone);

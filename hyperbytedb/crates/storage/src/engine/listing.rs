@@ -99,7 +99,14 @@ impl Engine {
         files.sort_by_key(|file| file.id);
         for file in files {
             // Another database may have different files with the same numbers.
-            let what = format!("{}-{} ", file.id, file.max_version);
+            let mut what = format!("{}-{} ", file.id, file.max_version);
+            for column in file
+                .columns
+                .iter()
+                .filter(|own| inner.read_type(own) != own.field_type)
+            {
+                what += &format!("{}::{} ", column.name, inner.read_type(column));
+            }
             let times = file.times().into_iter();
             times.for_each(|time| note(time, &what));
             for stone in inner

@@ -16,6 +16,7 @@ use crate::parquet::writer::{
     FieldColumn, FileContents, FileSpec, FileWriter, tag_columns, tag_keys,
 };
 use crate::rows::merge::{MergeOptions, merge};
+use crate::rows::retyped::Retyped;
 use crate::rows::{ColumnId, Rows};
 use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
@@ -35,6 +36,7 @@ struct Flushed<'a> {
     table: &'a Table,
     runs: &'a [SortedRun],
     columns: Vec<ColumnDef>,
+    retyped: Retyped,
     series: SeriesSet,
     /// The positions of series in the order of files, by id.
     ranks: Vec<u32>,
@@ -54,10 +56,10 @@ pub(crate) fn write_frozen(state: &EngineState, frozen: &Frozen) -> Result<Vec<F
         .iter()
         .flat_map(|run| run.rows.series.chunk_by(|a, b| a == b).map(|part| part[0]))
         .collect();
-    let (columns, ranks, tombstones) = {
+    let ((columns, retyped), ranks, tombstones) = {
         let inner = table.read();
         (
-            inner.columns.clone(),
+            inner.read_columns(),
             inner.series.ranks(&series),
             inner.tombstones.clone(),
         )
@@ -67,6 +69,7 @@ pub(crate) fn write_frozen(state: &EngineState, frozen: &Frozen) -> Result<Vec<F
         table,
         runs,
         columns,
+        retyped,
         series,
         ranks,
         tombstones,
@@ -96,7 +99,11 @@ impl Flushed<'_> {
             hide: &self.tombstones,
             ..MergeOptions::default()
         };
-        merge(sources, &options)
+        let mut rows = merge(sources, &options);
+        if !self.state.config.layout.keep_versions {
+            self.retyped.remove_overwritten(&mut rows);
+        }
+        rows
     }
 
     fn write_at_once(&self) -> Result<Vec<FileEntry>> {

@@ -183,6 +183,9 @@ impl ReadView {
     /// # Errors
     /// When the file is missing or damaged.
     pub fn presence(&self, part: &FilePart, column: ColumnId) -> Result<Presence> {
+        if self.needs_cast(&part.file, &[column]) {
+            return Ok(Presence::Some);
+        }
         let wanted = self.in_file(&part.file, &[column]);
         let Some((_, name)) = wanted.first() else {
             return Ok(Presence::None);

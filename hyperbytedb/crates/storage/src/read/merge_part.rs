@@ -215,6 +215,7 @@ impl ReadView {
     /// # Errors
     /// When a file is missing or damaged.
     pub fn read_merge_part(&self, part: &MergePart, columns: &[ColumnId]) -> Result<Vec<Rows>> {
+        let columns = &self.retyped.sources_of(columns);
         let (mut apart, mut shared) = (Vec::new(), Vec::new());
         for file in &part.files {
             let rows = self.read_part_to_merge(file, columns)?;
@@ -247,7 +248,10 @@ impl ReadView {
             ));
         }
         apart.retain(|rows| !rows.is_empty());
-        Ok(apart)
+        Ok(apart
+            .into_iter()
+            .map(|rows| self.retyped.cast(rows))
+            .collect())
     }
 
     /// Keeps the rows, given in ranges of one series, that are in the view's time and in no window.

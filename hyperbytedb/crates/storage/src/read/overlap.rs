@@ -9,17 +9,19 @@ use crate::table::tombstone::ResolvedTombstone;
 /// The maximum number of windows; further ones are joined.
 const WINDOWS_MAX: usize = 16;
 
-/// The times in which sources overlap, or in which a tombstone applies to one.
+/// The times in which sources overlap, or in which a tombstone applies to one, together with the `further` ones.
 pub fn windows_of<'a>(
     stones: impl Iterator<Item = &'a ResolvedTombstone>,
     files: &[Arc<FileHandle>],
     runs: &[SortedRun],
+    further: impl Iterator<Item = (i64, i64)>,
     time: (i64, i64),
 ) -> Vec<(i64, i64)> {
     let of_files = files.iter().map(|file| (file.min_time, file.max_time));
     let of_runs = runs.iter().map(|run| (run.min_time, run.max_time));
     let sources: Vec<(i64, i64)> = of_files.chain(of_runs).collect();
     let mut windows = overlaps(&sources);
+    windows.extend(further);
     for held in stones {
         // Readers leave out columns of fields that were dropped after everything in a file.
         let is_whole = |file: &FileHandle| {

@@ -21,6 +21,7 @@ use crate::read::run_part::{self, RunPart};
 use crate::read::series_with_points::Sources;
 use crate::rows::merge::Hide;
 use crate::rows::merge::{MergeOptions, merge};
+use crate::rows::retyped::{Retyped, RetypedField};
 use crate::rows::{ColumnId, Rows, push_range};
 use crate::series::tag_index::SeriesSet;
 use crate::table::Table;
@@ -36,6 +37,7 @@ pub struct ReadView {
     /// All columns of the measurement, by number.
     pub columns: Vec<ColumnDef>,
     dropped_columns: BTreeSet<ColumnId>,
+    pub(crate) retyped: Retyped,
     pub tag_keys: Vec<String>,
     /// Both ends included; no point outside may be returned.
     pub time: (i64, i64),
@@ -67,8 +69,10 @@ impl ReadView {
             .filter(|run| overlaps(run.min_time, run.max_time))
             .cloned()
             .collect();
+        let (columns, retyped) = inner.read_columns();
         let mut view = Self {
-            columns: inner.columns.clone(),
+            columns,
+            retyped,
             dropped_columns: inner.dropped_columns.clone(),
             tag_keys: inner
                 .series
@@ -85,17 +89,18 @@ impl ReadView {
             table: table.clone(),
         };
         drop(inner);
-        view.windows = view.overlaps_in_time();
+        view.windows = view.overlaps_in_time(&[]);
         view
     }
 
-    /// The column of a field in one type; `None` if there is none, or if the field was dropped.
+    /// The column of a field in one type; `None` if there is none, or if the field was dropped or has another
+    /// declared type.
     #[must_use]
     pub fn column_of(&self, field: &str, field_type: FieldType) -> Option<ColumnId> {
         let mut columns = (0..).zip(&self.columns);
         let found = columns.find(|(id, column)| {
             let is_meant = column.name == field && column.field_type == field_type;
-            is_meant && !self.dropped_columns.contains(id)
+            is_meant && !self.dropped_columns.contains(id) && !self.retyped.is_cast(*id)
         });
         found.map(|(id, _)| id)
     }
@@ -182,6 +187,7 @@ impl ReadView {
     /// # Errors
     /// When a file is missing or damaged.
     pub fn merge_slice(&self, slice: (i64, i64), columns: &[ColumnId]) -> Result<Rows> {
+        let columns = &self.retyped.sources_of(columns);
         let mut owned = Vec::new();
         for file in &self.files {
             if file.min_time <= slice.1 && file.max_time >= slice.0 {
@@ -201,15 +207,13 @@ impl ReadView {
             }
         }
         let sources: Vec<&Rows> = owned.iter().chain(whole).collect();
-        Ok(merge(
-            &sources,
-            &MergeOptions {
-                ranks: None,
-                columns: Some(columns),
-                time: slice,
-                hide: &self.tombstones,
-            },
-        ))
+        let options = MergeOptions {
+            ranks: None,
+            columns: Some(columns),
+            time: slice,
+            hide: &self.tombstones,
+        };
+        Ok(self.retyped.cast(merge(&sources, &options)))
     }
 
     /// Rows of one file, unmerged, of the selected series and in the view's time. For times outside of the windows.
@@ -217,10 +221,33 @@ impl ReadView {
     /// # Errors
     /// When the file is missing or damaged.
     pub fn read_file(&self, file: &FileEntry, columns: &[ColumnId]) -> Result<Rows> {
-        let wanted = self.in_file(file, columns);
         let (footer, chosen) = self.rows_in_file(file, self.time)?;
-        let data = &self.data;
-        data.read_values(file, &footer, &wanted, &chosen, self.time)
+        self.read_ranges(file, &footer, &chosen, columns)
+    }
+
+    fn read_ranges(
+        &self,
+        file: &FileEntry,
+        footer: &Footer,
+        chosen: &[RowRange],
+        columns: &[ColumnId],
+    ) -> Result<Rows> {
+        let wanted = self.in_file(file, &self.retyped.sources_of(columns));
+        // Versions decide between the values of one field in several types.
+        let is_mixed = |field: &RetypedField| {
+            wanted
+                .iter()
+                .filter(|(id, _)| field.sources.contains(id))
+                .count()
+                > 1
+        };
+        let rows = match self.retyped.0.iter().any(is_mixed) {
+            true => self.data.read(file, footer, &wanted, chosen, self.time)?,
+            false => self
+                .data
+                .read_values(file, footer, &wanted, chosen, self.time)?,
+        };
+        Ok(self.retyped.cast(rows))
     }
 
     /// The selected rows of a file, cut into parts of about `rows_max` rows that can be
@@ -246,12 +273,10 @@ impl ReadView {
     /// When the file is missing or damaged.
     pub fn read_part(&self, part: &FilePart, columns: &[ColumnId]) -> Result<Rows> {
         let footer = self.data.footer(&part.file)?;
-        let (file, wanted) = (&part.file, self.in_file(&part.file, columns));
-        let data = &self.data;
-        data.read_values(file, &footer, &wanted, &part.chosen, self.time)
+        self.read_ranges(&part.file, &footer, &part.chosen, columns)
     }
 
-    /// As [`ReadView::read_part`], with the versions that merging needs.
+    /// As [`ReadView::read_part`], for stored columns, with the versions that merging needs.
     pub(crate) fn read_part_to_merge(&self, part: &FilePart, columns: &[ColumnId]) -> Result<Rows> {
         let footer = self.data.footer(&part.file)?;
         let (file, wanted) = (&part.file, self.in_file(&part.file, columns));
@@ -346,16 +371,48 @@ impl ReadView {
     pub fn select(&mut self, series: SeriesSet) {
         self.selection = Some(series);
         if self.tombstones.any() {
-            self.windows = self.overlaps_in_time();
+            self.windows = self.overlaps_in_time(&[]);
         }
     }
 
-    /// The times in which sources overlap, or in which a tombstone hides points of the selected series.
-    fn overlaps_in_time(&self) -> Vec<(i64, i64)> {
+    /// Extends the windows to the files in which some columns need a cast, for readers that open files directly.
+    pub fn merge_cast_files(&mut self, columns: &[ColumnId]) {
+        self.windows = self.overlaps_in_time(columns);
+    }
+
+    /// Returns true if a file has values of some columns in another type.
+    pub(crate) fn needs_cast(&self, file: &FileEntry, columns: &[ColumnId]) -> bool {
+        let is_cast = |(id, _): &(ColumnId, String)| self.retyped.is_cast(*id);
+        !self.retyped.0.is_empty()
+            && self
+                .in_file(file, &self.retyped.sources_of(columns))
+                .iter()
+                .any(is_cast)
+    }
+
+    /// The times in which sources overlap, a tombstone hides points of the selected series, or values need a cast: all
+    /// in memory, which is otherwise read in place, and those of `cast_in_files`.
+    fn overlaps_in_time(&self, cast_in_files: &[ColumnId]) -> Vec<(i64, i64)> {
         let selection = self.selection.as_ref();
         let meets = |met: &SeriesSet| selection.is_none_or(|series| !met.is_disjoint(series));
         let stones = self.tombstones.iter().filter(|stone| meets(stone.met()));
-        windows_of(stones, &self.files, &self.runs, self.time)
+        let needs_cast = |run: &&SortedRun| {
+            run.rows
+                .columns
+                .iter()
+                .any(|own| self.retyped.is_cast(own.id))
+        };
+        let runs = self
+            .runs
+            .iter()
+            .filter(needs_cast)
+            .map(|run| (run.min_time, run.max_time));
+        let files = self
+            .files
+            .iter()
+            .filter(|file| self.needs_cast(file, cast_in_files));
+        let cast = runs.chain(files.map(|file| (file.min_time, file.max_time)));
+        windows_of(stones, &self.files, &self.runs, cast, self.time)
     }
 
     /// The selected series, or `None` if all are selected.

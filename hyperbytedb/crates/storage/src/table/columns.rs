@@ -9,9 +9,10 @@ use std::sync::Arc;
 use points::FieldType;
 
 use crate::catalog::file::VERSION_COLUMN;
-use crate::catalog::record::ColumnDef;
+use crate::catalog::record::{ColumnDef, DeclaredType};
 use crate::files::FileHandle;
 use crate::rows::ColumnId;
+use crate::rows::retyped::{Retyped, RetypedField};
 use crate::table::TableInner;
 use crate::table::tombstone::DatabaseTombstone;
 
@@ -152,6 +153,48 @@ impl TableInner {
         self.series.index().values(key).is_some() || self.files.iter().any(in_file)
     }
 
+    /// The type that `ALTER FIELD` gave a field.
+    #[must_use]
+    pub fn declared_type(&self, field: &str) -> Option<FieldType> {
+        self.declared_types.get(field).map(|declared| declared.0)
+    }
+
+    /// The type in which readers get the values of a column.
+    #[must_use]
+    pub fn read_type(&self, column: &ColumnDef) -> FieldType {
+        self.declared_type(&column.name)
+            .unwrap_or(column.field_type)
+    }
+
+    /// The columns for a reader, and the fields whose values it gets through a cast. A declared type that was never
+    /// written gets a column behind the stored ones.
+    #[must_use]
+    pub fn read_columns(&self) -> (Vec<ColumnDef>, Retyped) {
+        let (mut columns, mut retyped) = (self.columns.clone(), Retyped::default());
+        for (field, &DeclaredType(field_type)) in &self.declared_types {
+            let mut sources = self.columns_of(field).to_vec();
+            let type_of = |id: &ColumnId| self.columns[*id as usize].field_type;
+            if sources.iter().all(|id| type_of(id) == field_type) {
+                continue;
+            }
+            sources.sort_by_key(type_of);
+            let target = self.column_of(field, field_type).unwrap_or_else(|| {
+                columns.push(ColumnDef {
+                    name: field.clone(),
+                    field_type,
+                    physical: self.free_name(field, field_type),
+                });
+                columns.len() as ColumnId - 1
+            });
+            retyped.0.push(RetypedField {
+                field_type,
+                target,
+                sources,
+            });
+        }
+        (columns, retyped)
+    }
+
     /// The type in which a field with several types is read: the first in the order float, integer, unsigned, string,
     /// boolean (InfluxDB across shards).
     #[must_use]
@@ -160,7 +203,9 @@ impl TableInner {
             .by_name
             .iter()
             .filter_map(|(name, ids)| {
-                let types = ids.iter().map(|id| self.columns[*id as usize].field_type);
+                let types = ids
+                    .iter()
+                    .map(|id| self.read_type(&self.columns[*id as usize]));
                 Some((name.clone(), types.min()?))
             })
             .collect();
@@ -171,7 +216,10 @@ impl TableInner {
     /// The types of fields other than the one in which they are read.
     #[must_use]
     pub fn other_types(&self) -> Vec<(String, FieldType)> {
-        let several = self.by_name.iter().filter(|(_, ids)| ids.len() > 1);
+        let several = self
+            .by_name
+            .iter()
+            .filter(|(name, ids)| ids.len() > 1 && self.declared_type(name).is_none());
         let others = several.flat_map(|(name, ids)| {
             let types = ids.iter().map(|id| self.columns[*id as usize].field_type);
             let mut types: Vec<FieldType> = types.collect();

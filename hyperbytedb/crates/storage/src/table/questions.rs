@@ -106,9 +106,10 @@ impl Table {
         let columns = (0..).zip(&inner.columns);
         let mut types: Vec<_> = columns
             .filter(|(id, _)| !inner.dropped_columns.contains(id))
-            .map(|(_, column)| (column.name.clone(), column.field_type))
+            .map(|(_, column)| (column.name.clone(), inner.read_type(column)))
             .collect();
         types.sort();
+        types.dedup();
         types
     }
 
@@ -125,10 +126,9 @@ impl Table {
         let inner = self.read();
         let mut fields: BTreeMap<String, FieldType> = BTreeMap::new();
         for column in inner.columns_within(time) {
-            let held = fields
-                .entry(column.name.clone())
-                .or_insert(column.field_type);
-            *held = (*held).min(column.field_type);
+            let own = inner.read_type(column);
+            let held = fields.entry(column.name.clone()).or_insert(own);
+            *held = (*held).min(own);
         }
         fields.into_iter().collect()
     }

@@ -87,6 +87,21 @@ impl Schema {
         self.by_policy(database, measurement)?.get(policy)
     }
 
+    /// A stand-in for a table that does not exist yet, with the types that are declared for it.
+    pub(crate) fn empty_table(&self, (database, policy): (&str, &str), measurement: &str) -> Table {
+        let record = self.databases.get(database);
+        let stored = record.map_or(measurement, |own| own.measurement_names.stored(measurement));
+        let table = Table::dropped(TableName {
+            database: record.map_or(database, Database::stored_name).to_string(),
+            policy: policy.to_string(),
+            measurement: stored.to_string(),
+        });
+        if let Some(record) = record {
+            table.follow(record);
+        }
+        table
+    }
+
     /// The table with a stored name.
     pub(crate) fn stored_table(&self, stored: &TableName) -> Option<&Arc<Table>> {
         self.stored_table_of((&stored.database, &stored.policy), &stored.measurement)

@@ -1,11 +1,12 @@
 //! The steps between a request and its commit: decides which points of a batch are accepted, and prepares their rows.
 
+use std::sync::Arc;
+
 use points::Batch;
 
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
-use crate::table::TableInner;
 use crate::wal::{Entry, Gap, LogPosition, Origin, encode_entry, encode_marker};
 use crate::write::group_commit::Pending;
 use crate::write::limits;
@@ -199,15 +200,14 @@ fn settle_conflicts(
     for part in tables.chunk_by_mut(|a, b| a.measurement == b.measurement) {
         let schema = state.schema.read();
         let table = schema.table_of(names, &part[0].measurement).cloned();
+        let table =
+            table.unwrap_or_else(|| Arc::new(schema.empty_table(names, &part[0].measurement)));
         drop(schema);
         let rules = TypeRules {
             shard_duration_ns,
             widens: state.config.widen_integers,
         };
-        match table {
-            Some(table) => drop_conflicts(&table.read(), rules, part, dropped),
-            None => drop_conflicts(&TableInner::default(), rules, part, dropped),
-        }
+        drop_conflicts(&table.read(), rules, part, dropped);
     }
     tables.retain(|table| !table.times.is_empty());
     batch.tables = tables;

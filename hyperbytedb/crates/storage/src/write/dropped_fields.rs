@@ -15,11 +15,16 @@ pub(crate) fn remove_dropped_fields(inner: &TableInner, part: &mut PointTable, v
     part.fields
         .retain(|field| !tombstones.drop_field(&field.name, version));
     if part.fields.len() < before {
-        let keep: Vec<bool> = (0..part.times.len())
-            .map(|row| has_value(part, row))
-            .collect();
-        retain(part, &keep);
+        remove_empty_rows(part);
     }
+}
+
+/// Removes rows without a value.
+pub(crate) fn remove_empty_rows(part: &mut PointTable) {
+    let keep: Vec<bool> = (0..part.times.len())
+        .map(|row| has_value(part, row))
+        .collect();
+    retain(part, &keep);
 }
 
 /// As [`remove_dropped_fields`], for values with versions of their own. Rows stay, even without a value.

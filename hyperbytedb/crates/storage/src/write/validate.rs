@@ -165,8 +165,8 @@ pub fn drop_conflicts(
 fn unsure_fields(inner: &TableInner, tables: &[PointTable]) -> BTreeSet<String> {
     let fields = tables.iter().flat_map(|table| &table.fields);
     let is_unsure = |field: &&FieldColumn| match inner.columns_of(&field.name) {
-        [id] => inner.columns[*id as usize].field_type != type_of(&field.values),
-        _ => true,
+        [id] => inner.read_type(&inner.columns[*id as usize]) != type_of(&field.values),
+        _ => inner.declared_type(&field.name) != Some(type_of(&field.values)),
     };
     let unsure = fields.filter(is_unsure);
     unsure.map(|field| field.name.clone()).collect()
@@ -246,6 +246,9 @@ impl GroupTypes<'_> {
     /// The type of a field in the shard group of a time. If the field is new there, that is `own`, or float for a field
     /// whose integers are widened.
     fn type_at(&mut self, name: &str, time: i64, own: FieldType) -> FieldType {
+        if let Some(declared) = self.inner.declared_type(name) {
+            return declared;
+        }
         if let Some((field, (first, last), found)) = &self.latest
             && field == name
             && (*first..=*last).contains(&time)

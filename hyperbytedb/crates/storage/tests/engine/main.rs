@@ -3,6 +3,7 @@
 // A test that cannot continue has failed.
 #![allow(clippy::unwrap_used)]
 
+mod alterations;
 mod anti_entropy;
 mod backfills;
 mod backup;

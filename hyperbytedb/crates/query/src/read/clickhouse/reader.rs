@@ -145,11 +145,12 @@ impl ClickHouseReader {
 impl ClickHouseReader {
     /// The SQL of a scan; empty if there is nothing to read.
     fn prepare(&self, scan: &Scan, context: &QueryContext) -> Result<Option<Prepared>, QueryError> {
-        let Some((view, _settled)) = open(&self.engine, scan, &context.scan_budget)? else {
+        let Some((mut view, _settled)) = open(&self.engine, scan, &context.scan_budget)? else {
             return Ok(None);
         };
-        let view = Arc::new(view);
         let mut layout = Layout::new(scan, &view)?;
+        view.merge_cast_files(&layout.column_ids());
+        let view = Arc::new(view);
         if matches!(scan.output, Output::Rows { .. }) {
             layout = layout.with_every_tag(&view);
         }

@@ -1,0 +1,111 @@
+//! Finds out what a new type would do to the values of a field.
+
+use points::{FieldType, TagSet};
+
+use crate::error::StorageError;
+use crate::read::view::ReadView;
+use crate::rows::cast::{CastEffect, Scalar};
+use crate::rows::retyped::{Retyped, RetypedField};
+use crate::rows::{ColumnId, Rows};
+
+/// The approximate number of rows that are read at once.
+const PART_ROWS: u64 = 1 << 16;
+/// The maximum number of examples, and of characters of each value.
+const EXAMPLES_MAX: usize = 3;
+const EXAMPLE_CHARS_MAX: usize = 40;
+
+/// The effects of a cast on the values of a field.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct CastReport {
+    /// The number of values with another type.
+    pub cast: u64,
+    /// Of these: integers above 2^53 that become the nearest float.
+    pub rounded: u64,
+    /// Of these: fractions that are cut off, and numbers other than 0 and 1 that become true.
+    pub changed: u64,
+    /// Of these: values that the type cannot represent.
+    pub hidden: u64,
+    /// The first changed or hidden values.
+    pub examples: Vec<LossyValue>,
+}
+
+/// A value that a cast changes or hides.
+#[derive(Debug, Clone, PartialEq)]
+pub struct LossyValue {
+    pub tags: TagSet,
+    /// Nanoseconds since 1970.
+    pub time: i64,
+    /// Its beginning, as text.
+    pub value: String,
+}
+
+impl CastReport {
+    /// Adds the values of a field in a view, as they were written. `check` is called between reads.
+    ///
+    /// # Errors
+    /// When a file is missing or damaged, or `check` fails.
+    pub fn add<E: From<StorageError>>(
+        &mut self,
+        mut view: ReadView,
+        (name, field_type): (&str, FieldType),
+        check: impl Fn() -> Result<(), E>,
+    ) -> Result<(), E> {
+        view.retyped = Retyped::default();
+        let sources = FieldType::ALL
+            .iter()
+            .filter_map(|own| view.column_of(name, *own));
+        let field = RetypedField {
+            field_type,
+            target: view.column_of(name, field_type).unwrap_or(ColumnId::MAX),
+            sources: sources.collect(),
+        };
+        let mut add = |rows: Rows| {
+            self.add_rows(&rows, &field, &view);
+            check()
+        };
+        let columns = &field.sources;
+        for file in &view.apart().files {
+            if view
+                .in_file(file, columns)
+                .iter()
+                .all(|(id, _)| *id == field.target)
+            {
+                continue;
+            }
+            for part in view.file_parts(file, PART_ROWS)? {
+                add(view.outside_windows(view.read_part_to_merge(&part, columns)?))?;
+            }
+        }
+        for part in view
+            .runs
+            .iter()
+            .flat_map(|run| view.run_parts(run, PART_ROWS))
+        {
+            add(part.read(columns))?;
+        }
+        view.merged(columns).try_for_each(|rows| add(rows?))
+    }
+
+    fn add_rows(&mut self, rows: &Rows, field: &RetypedField, view: &ReadView) {
+        let latest = field.latest(rows);
+        for column in latest.iter().filter(|own| own.id != field.target) {
+            let values =
+                (0..rows.len()).filter_map(|row| Some((row, Scalar::at(&column.values, row)?)));
+            for (row, value) in values {
+                let effect = value.effect(field.field_type);
+                self.cast += 1;
+                self.rounded += u64::from(effect == CastEffect::Rounded);
+                self.changed += u64::from(effect == CastEffect::Changed);
+                self.hidden += u64::from(effect == CastEffect::Hidden);
+                let is_lossy = matches!(effect, CastEffect::Changed | CastEffect::Hidden);
+                if is_lossy && self.examples.len() < EXAMPLES_MAX {
+                    self.examples.push(LossyValue {
+                        tags: view.table.with_series(|all| all.tags(rows.series[row])),
+                        time: rows.times[row],
+                        value: value.to_string().chars().take(EXAMPLE_CHARS_MAX).collect(),
+                    });
+                }
+            }
+        }
+    }
+}
