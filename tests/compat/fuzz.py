@@ -12,7 +12,10 @@ when half of the statements or fewer gave rows.
 Placements: memory; files (all data flushed); half (half of it flushed, the rest in
 memory); clickhouse (files, read by ClickHouse alone); shards (memory, shard groups of a week
 instead of one of 250 years, so that InfluxDB answers from several); merged (flushed in four
-parts, which are merged into fewer files); follower (a node that has its points from another).
+parts, which are merged into fewer files); follower (a node that has its points from another); altered (half of
+the points written under other names, as texts and with a further field, which `ALTER` then puts right).
+
+InfluxDB has no months, so rollups.py compares those with what raw points give.
 """
 import argparse
 import json
@@ -30,10 +33,11 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.join(HERE, "..", "..", "scripts"))
 # pylint: disable=wrong-import-position
+import rollups
 from benchmarks.cluster import Member, await_database
 from benchmarks.servers import Client, Node, free_address
 
-PLACEMENTS = ("memory", "files", "half", "clickhouse", "shards", "merged", "follower")
+PLACEMENTS = ("memory", "files", "half", "clickhouse", "shards", "merged", "follower", "altered")
 DATABASES = ("fuzzdb_a", "fuzzdel_a", "fuzzinto_a", "fuzzdel", "fuzzinto")
 BATCH_LINES = 500
 # Of the placement `merged`.
@@ -76,6 +80,8 @@ def place(placement, directory, running, oracle, lines):
     running.append(node)
     node.start()
     create(node.url, placement != "shards")
+    if placement == "altered":
+        return altered(node, lines)
     parts = {"half": 2, "merged": PARTS}.get(placement, 1)
     pieces = [lines[len(lines) * at // parts:len(lines) * (at + 1) // parts] for at in range(parts)]
     write(node.url, pieces[0])
@@ -93,6 +99,38 @@ def place(placement, directory, running, oracle, lines):
     if placement == "merged":
         Client(node).compact("fuzzdb_a")
     return node
+
+
+def altered(node, lines):
+    """The second half is written under the old names, after the changes."""
+    statement(node.url, "ALTER DATABASE fuzzdb_a RENAME TO before")
+    half, types = len(lines) // 2, {}
+    write(node.url, [disguised(line.decode(), types).encode() for line in lines[:half]])
+    restart(node)
+    statement(node.url, "ALTER DATABASE before RENAME TO fuzzdb_a")
+    for name, fields in types.items():
+        changes = [*(f"ALTER FIELD {field} TYPE {kind}" for field, kind in fields.items()), "DROP FIELD junk", f"RENAME TO {name}"]
+        for change in changes:
+            statement(node.url, f"ALTER MEASUREMENT old_{name} ON fuzzdb_a {change}")
+    later = [b"old_" + line if line.split(b",")[0].decode() in types else line for line in lines[half:]]
+    post(node.url + "/write?db=before", b"\n".join(later))
+    return node
+
+
+def disguised(line, types):
+    """The line with another name, texts for values, and a further field; notes the real types by measurement."""
+    plain = re.fullmatch(r"(\w+)(,\S*) (.*) (-?\d+)", line, re.ASCII)
+    if not plain:
+        return line
+    name, tags, fields, time_ns = plain.groups()
+    texts = ["junk=1"]
+    of_measurement = types.setdefault(name, {})
+    for field, value in re.findall(r'(\w+)=("(?:[^"\\]|\\.)*"|[^,]+)', fields):
+        if not value.startswith('"'):
+            of_measurement[field] = {"i": "integer", "e": "boolean"}.get(value[-1], "float")
+            value = f'"{value.removesuffix("i")}"'
+        texts.append(f"{field}={value}")
+    return f"old_{name}{tags} {','.join(texts)} {time_ns}"
 
 
 def restart(node):
@@ -217,6 +255,8 @@ def main():
             faults += unlisted
             print(f"seed {seed} {placement}: {result['n']} statements, {len(result['findings']) - unlisted} listed "
                   f"differences, {unlisted} others", flush=True)
+        with tempfile.TemporaryDirectory(dir=options.work) as directory:
+            faults += rollups.compare(Node(directory), seed, options.queries)
         more = rows_share(options.fuzzer, seed, options.queries, options.oracle)
         asked, with_rows = asked + more[0], with_rows + more[1]
     for what in sorted(counts, key=counts.get, reverse=True):
