@@ -35,9 +35,14 @@ export function Schema({ parameters }: { parameters: Parameters }) {
         New database…
       </a>
       {database && (
-        <button type="button" onClick={drop}>
-          Drop database…
-        </button>
+        <>
+          <a class="button" href={link('query', { q: `ALTER DATABASE ${identifier(database)} RENAME TO "name"` })}>
+            Rename database…
+          </a>
+          <button type="button" onClick={drop}>
+            Drop database…
+          </button>
+        </>
       )}
     </>
   )
@@ -134,8 +139,10 @@ function Measurement({ database, name }: { database: string; name: string }) {
     if (await askToChange('Drop measurement', `DROP MEASUREMENT ${identifier(name)}`, { database }))
       go('schema', { db: database })
   }
+  const alter = (change: string) => `ALTER MEASUREMENT ${identifier(name)} ${change}`
+  const draft = (change: string) => link('query', { db: database, q: alter(change) })
   const dropField = async (field: string) => {
-    const statement = `ALTER MEASUREMENT ${identifier(name)} DROP FIELD ${identifier(field)}`
+    const statement = alter(`DROP FIELD ${identifier(field)}`)
     if (await askToChange('Drop field', statement, { database })) loadedFields.again()
   }
   return (
@@ -145,6 +152,9 @@ function Measurement({ database, name }: { database: string; name: string }) {
         <div class="tools">
           <a class="button" href={link('query', { db: database, q: latestPoints(name) })}>
             Latest points
+          </a>
+          <a class="button" href={draft('RENAME TO "name"')}>
+            Rename measurement…
           </a>
           <button type="button" onClick={drop}>
             Drop measurement…
@@ -167,7 +177,10 @@ function Measurement({ database, name }: { database: string; name: string }) {
       <ul class="fields">
         {loadedFields.value?.map(({ name, type }) => (
           <li key={`${name} ${type}`}>
-            {name} <span class="faint">{type}</span>
+            {name}{' '}
+            <a href={draft(`ALTER FIELD ${identifier(name)} TYPE ${type}`)} title={`Change the type of ${name}`}>
+              {type}
+            </a>
             <button type="button" aria-label={`Drop field ${name}`} onClick={() => dropField(name)}>
               Drop…
             </button>
