@@ -16,6 +16,8 @@ START_DEADLINE_S = 120
 # A node writes what it has in memory.
 STOP_DEADLINE_S = 600
 REST_DEADLINE_S = 600
+# Keeps a node in the state of the first second after a load: no flush by age, no compaction.
+AS_LOADED = "[flush]\ninterval_secs = 3600\n[compaction]\nenabled = false\n"
 TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 
 

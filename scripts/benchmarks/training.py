@@ -2,9 +2,10 @@
 
 import os
 import pathlib
+import random
 import time
 
-from . import clients, generate, small_writes, wide
+from . import clients, generate, small_writes, tsbs, wide
 from .cluster import await_rows, make, members
 from .context import Context
 from .ingest import BATCH, CONNECTIONS
@@ -61,8 +62,10 @@ def main():
         seldom = [(3, statement) for statement in SELDOM]
         # In memory, then in files.
         ask(node, OFTEN + seldom)
-        node.await_rest()
+        ask_with_gzip(node, context.hosts)
+        Client(node).compact("bench")
         ask(node, OFTEN + seldom)
+        ask_with_gzip(node, context.hosts)
         # Counters are written when a process ends well; the next one finds points in the log alone.
         node.stop()
         node.start()
@@ -107,6 +110,14 @@ def ask(node, statements):
         # Times as texts, and answers in parts.
         load(node, path.replace("epoch=ns", "chunked=true"), "-", 1, 1 + times // 10)
     print(f"training: {node.name} has answered within {time.monotonic() - began:.0f} s", flush=True)
+
+
+def ask_with_gzip(node, hosts):
+    """Panels of changing hosts and times, as Grafana asks for them."""
+    chance, file = random.Random(1), node.directory / "paths"
+    paths = (question(chance)[0] for question in tsbs.kinds(hosts).values() for _ in range(20))
+    file.write_text("\n".join(paths), encoding="ascii")
+    load(node, "", file, 1, 1, "paths")
 
 
 main()

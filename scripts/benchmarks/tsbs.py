@@ -4,18 +4,19 @@ VictoriaMetrics is asked in PromQL, as TSBS does; where the suite has no PromQL 
 """
 
 import datetime
-import http.client
 import random
-import time
+import statistics
 import urllib.parse
 
 from . import generate
 from .report import Section, median
-from .servers import Client, Influxd, Node, VictoriaMetrics, load
+from .servers import AS_LOADED, Client, Influxd, Node, VictoriaMetrics, load
 
 HOURS = 24
-# Of each kind, with other hosts and times.
-QUERIES = 50
+# Of each kind in a round, with other hosts and times; fewer where a peer takes most of a second for one.
+QUERIES = 100
+HEAVY_QUERIES = 5
+HEAVY = ("double-groupby", "high-cpu-all", "groupby-orderby-limit")
 METRICS = [f"usage_{field}" for field in generate.FIELDS]
 
 
@@ -24,61 +25,56 @@ def run(context):
     name = f"ingest-{context.hosts}-{HOURS}.txt"
     file = context.cached(name, lambda out: generate.cpu(out, context.hosts, HOURS))
     section.text(
-        f"Each kind {QUERIES} times with other hosts and times, one at a time over a kept connection, the servers taking "
-        "turns; medians. The points are in files that are merged. Answers are compressed and not unpacked."
+        f"Each kind {QUERIES} times a round (the heavy ones {HEAVY_QUERIES} times) with other hosts and times, one at a time "
+        "over a kept connection; medians in ms, including the unpacking of gzip. One node has its points as the load left "
+        "them, in memory and in files; the other one in merged files. The ratios are those of the slower node."
     )
     with context.servers() as start:
-        servers = [start(Node), start(Influxd), start(VictoriaMetrics)]
+        servers = [start(Node, AS_LOADED, name="loaded"), start(Node), start(Influxd), start(VictoriaMetrics)]
         for server in servers:
             if not isinstance(server, VictoriaMetrics):
                 Client(server).query("CREATE DATABASE bench")
             load(server, "/write?db=bench", file, 4, 5_000)
-        Client(servers[0]).compact("bench")
-        for server in servers:
+        Client(servers[1]).compact("bench")
+        for server in servers[2:]:
             server.await_rest()
-        rows = [row(kind, ask, servers) for kind, ask in kinds(context.hosts).items()]
-    section.table(("query", "hyperbytedb, ms", "InfluxDB, ms", "VictoriaMetrics, ms", "ratio to the faster one"), rows)
+        rows = [row(kind, ask, servers, context.rounds) for kind, ask in kinds(context.hosts).items()]
+    section.table(("query", "as loaded", "merged", "InfluxDB", "ratio", "VictoriaMetrics", "ratio"), rows)
     return section
 
 
-def row(kind, ask, servers):
+def row(kind, ask, servers, rounds):
     """The median time of each server for the same questions."""
     chance = random.Random(kind)
-    connections = [http.client.HTTPConnection(server.url.removeprefix("http://"), timeout=600) for server in servers]
     took = [[] for _ in servers]
-    # The first question of a kind is not counted.
-    for turn in range(QUERIES + 1):
-        in_influxql, in_promql = ask(chance)
-        paths = [in_influxql, in_influxql, in_promql]
+    for turn in range(rounds):
+        questions = [ask(chance) for _ in range(HEAVY_QUERIES if kind.startswith(HEAVY) else QUERIES)]
         for at in sorted(range(len(servers)), key=lambda at: (at + turn) % len(servers)):
-            if paths[at]:
-                seconds = timed(connections[at], paths[at])
-                took[at] += [seconds] if turn else []
-    medians = [median([seconds * 1000 for seconds in of], 2) if of else "" for of in took]
-    fastest = min(float(of.replace(",", "")) for of in medians[1:] if of)
-    return kind, *medians, f"{fastest / float(medians[0].replace(',', '')):.2f}"
-
-
-def timed(connection, path):
-    began = time.perf_counter()
-    connection.request("GET", path, headers={"Accept-Encoding": "gzip"})
-    response = connection.getresponse()
-    body = response.read()
-    if response.status != 200:
-        raise SystemExit(f"{path}: {response.status} {body[:200]!r}")
-    return time.perf_counter() - began
+            server = servers[at]
+            paths = [promql if isinstance(server, VictoriaMetrics) else influxql for influxql, promql in questions]
+            if paths[0]:
+                file = server.directory / "paths"
+                file.write_text("\n".join(paths), encoding="ascii")
+                took[at].append(load(server, "", file, 1, 1, "paths")["p50_ms"])
+    ours = max(statistics.median(of) for of in took[:2])
+    cells = [median(of, 2) for of in took[:2]]
+    for of in took[2:]:
+        cells += [median(of, 2), f"{statistics.median(of) / ours:.1f}"] if of else ["", ""]
+    return kind, *cells
 
 
 def kinds(hosts):
     """Functions that ask a random question of each kind: its path for InfluxDB, and that for VictoriaMetrics."""
 
     def maxima(metrics, of_hosts, hours, step=60):
+        interval, comma = {60: ("1m", ", "), 3600: ("1h", ",")}[step]
+
         def ask(chance):
             names, (begin, end) = some_hosts(chance, hosts, of_hosts), window(chance, hours)
-            columns = ", ".join(f"max({metric})" for metric in METRICS[:metrics])
+            columns = comma.join(f"max({metric})" for metric in METRICS[:metrics])
             return (
-                influxql(f"SELECT {columns} from cpu where {either(names)} and {between(begin, end)} group by time(1m)"),
-                promql(f"max(max_over_time({selector(metrics, names)}[{step // 60}m])) by (__name__)", begin, end, step),
+                influxql(f"SELECT {columns} from cpu where {either(names)} and {between(begin, end)} group by time({interval})"),
+                promql(f"max(max_over_time({selector(metrics, names)}[{interval}])) by (__name__)", begin, end, step),
             )
 
         return ask
@@ -107,7 +103,6 @@ def kinds(hosts):
         return influxql(f"SELECT max(usage_user) from cpu WHERE time < '{end}' group by time(1m) limit 5"), None
 
     every = len(METRICS)
-    # For the maxima of all fields the suite asks for minutes in InfluxQL, and for hours in PromQL.
     return {
         **{f"single-groupby-{m}-{h}-{t}": maxima(m, h, t) for m in (1, 5) for h, t in ((1, 1), (1, 12), (8, 1))},
         "cpu-max-all-1": maxima(every, 1, 8, 3600),

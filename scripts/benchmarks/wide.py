@@ -4,12 +4,16 @@ From the second time on the node finds the numbers in memory, as narrow as they 
 the times of regular series, and for large answers printing JSON.
 """
 
+import collections
+import contextlib
 import json
 import os
 import random
 import re
+import statistics
 import subprocess
 import sys
+import tempfile
 from array import array
 
 from . import generate
@@ -24,6 +28,9 @@ HOUR = 360
 # Hosts of one request.
 TOGETHER = 40
 THREADS = 2
+LOADED_REPETITIONS = 3
+HEADER = ("query", "ratio", "hyperbytedb, ms", "DuckDB, ms")
+Answer = collections.namedtuple("Answer", "took text resident")
 START = generate.START_NS
 REGIONS = generate.REGIONS
 FIELDS = [f"usage_{name}" for name in generate.FIELDS]
@@ -120,7 +127,7 @@ for query in queries:
         table = db.execute(query).fetch_arrow_table()
         took.append(time.perf_counter() - began)
     last = [float(value) for value in table.column(table.num_columns - 1).to_pylist() if isinstance(value, (int, float, decimal.Decimal))]
-    print(json.dumps([took[1:] or took, table.num_rows, max(last, default=0)]), flush=True)
+    print(json.dumps([took, table.num_rows, max(last, default=0)]), flush=True)
 """
 
 
@@ -131,32 +138,69 @@ def run(context):
         node = start(Node)
         Client(node).query("CREATE DATABASE bench")
         fill(node)
+        loaded_files = linked(node)
+        loaded = answers(node, LOADED_REPETITIONS)
         merge(node)
-        files = sorted(str(path) for path in node.files("*.parquet"))
-        rows = HOSTS * STEPS
+        files = files_of(node)
         section.text(
-            f"{rows:,} rows of 10 integer fields in {len(files)} files of {node.data_bytes() / 1e6:,.0f} MB. HyperbyteDB "
-            f"answers in JSON over HTTP, DuckDB ({DUCKDB}, {THREADS} threads) reads the same files into Arrow. Medians of "
-            f"{context.repetitions} after a first one that does not count. HyperbyteDB finds numbers that it has read lately "
-            "in its memory (`query.page_cache_mb`)."
+            f"{HOSTS * STEPS:,} rows of 10 integer fields. HyperbyteDB answers in JSON over HTTP, DuckDB ({DUCKDB}, "
+            f"{THREADS} threads) reads the same files into Arrow. HyperbyteDB finds numbers that it has read lately in its "
+            "memory (`query.page_cache_mb`)."
+        )
+        section.text("### At rest")
+        section.text(
+            f"{len(files)} file of {node.data_bytes() / 1e6:,.0f} MB. Medians of {context.repetitions} after a first one "
+            "that does not count."
         )
         theirs = duckdb(python, files, context.repetitions + 1)
-        table, resident = [], node.resident()
-        for (name, query, _), (took, _, expected) in zip(QUERIES, theirs):
-            client, own = Client(node), []
-            for _ in range(context.repetitions + 1):
-                seconds, text = client.timed(query)
-                own.append(seconds * 1000)
-            resident = max(resident, node.resident())
-            found = largest(text, "top(" in query)
-            if "SELECT *" not in query and abs(found - expected) > 1e-9 * max(1, abs(expected)):
+        ours = answers(node, context.repetitions + 1)
+        section.table(HEADER, [row(query[0], own.took[1:], other[0][1:]) for query, own, other in zip(QUERIES, ours, theirs)])
+        section.text(f"Resident memory of the node was {max(own.resident for own in ours) / 1e6:,.0f} MB at most.")
+        for (name, query, _), own, (_, _, expected) in zip(QUERIES * 2, ours + loaded, theirs * 2):
+            found = expected if "SELECT *" in query else largest(own.text, "top(" in query)
+            if abs(found - expected) > 1e-9 * max(1, abs(expected)):
                 section.fail(f"{name}: {found} and not {expected}")
-            ours, other = sorted(own[1:]), sorted(second * 1000 for second in took)
-            ours, other = ours[len(ours) // 2], other[len(other) // 2]
-            table.append((name, f"{other / ours:.2f}", f"{ours:,.1f}", f"{other:,.1f}"))
-        section.table(("query", "ratio", "hyperbytedb, ms", "DuckDB, ms"), table)
-        section.text(f"Resident memory of the node was {resident / 1e6:,.0f} MB at most.")
+        section.text("### Right after the load")
+        section.text(
+            f"The node is asked from the moment of the last write on, with points in memory and in {len(loaded_files)} files "
+            "that it is merging. DuckDB reads those files later, on the idle machine and without the points in memory. "
+            f"Medians of the first {LOADED_REPETITIONS} times."
+        )
+        theirs = duckdb(python, loaded_files, LOADED_REPETITIONS)
+        rows = zip(QUERIES, loaded, theirs)
+        rows = [(*row(query[0], own.took, other[0]), f"{other[0][0] / own.took[0]:.2f}") for query, own, other in rows]
+        section.table((*HEADER, "ratio of the first time"), rows)
     return section
+
+
+def answers(node, repetitions):
+    """Asks every query several times."""
+    client, found = Client(node), []
+    for _, query, _ in QUERIES:
+        took, texts = zip(*(client.timed(query) for _ in range(repetitions)))
+        found.append(Answer(took, texts[-1], node.resident()))
+    return found
+
+
+def row(name, ours, theirs):
+    ours, theirs = statistics.median(ours) * 1000, statistics.median(theirs) * 1000
+    return name, f"{theirs / ours:.2f}", f"{ours:,.1f}", f"{theirs:,.1f}"
+
+
+def files_of(node):
+    listed = json.loads(Client(node).get("/api/v1/files?db=bench&measurement=cpu")[1])
+    return [str(node.directory / "data" / file["path"]) for file in listed["files"]]
+
+
+def linked(node):
+    """Links to the files that the node has now, which outlast their merge."""
+    while True:
+        place = tempfile.mkdtemp(dir=node.directory.parent)
+        links = {file: os.path.join(place, os.path.basename(file)) for file in files_of(node)}
+        with contextlib.suppress(FileNotFoundError):
+            for file, link in links.items():
+                os.link(file, link)
+            return list(links.values())
 
 
 def environment(context):

@@ -277,3 +277,24 @@ fn points_that_pass_a_filter_are_read_in_pieces_that_memory_holds() {
         BATCHES * POINTS / 1_000 * 143
     );
 }
+
+/// Once the deleted series had its rows, the times of the delete were read twice for the other one.
+#[test]
+fn the_newest_rows_beside_a_delete_come_once() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    let lines: Vec<String> = (0..2_000).map(|time| format!("m,h=a v=1 {time}")).collect();
+    node.client()
+        .write("d", &(lines.join("\n") + "\nm,h=b v=1 5\nm,h=b v=1 150"));
+    node.stop();
+    let node = sandbox.start();
+    let client = node.client();
+    let _deleted = client.query(
+        "d",
+        "DELETE FROM m WHERE h = 'a' AND time >= 100 AND time <= 200",
+    );
+    client.write("d", "m,h=a v=1 5000\nm,h=a v=1 5001");
+    let of_b = client.rows("d", "SELECT v FROM m GROUP BY h ORDER BY time DESC LIMIT 2");
+    assert_eq!(of_b, [[150, 1], [5, 1]]);
+}

@@ -3,8 +3,9 @@
 //!
 //!     bench-client URL FILE CONNECTIONS LINES [gzip]   POST, LINES lines of FILE per request
 //!     bench-client URL - CONNECTIONS REQUESTS          GET, to measure the limit of the client itself
+//!     bench-client URL FILE CONNECTIONS 1 paths        GET each line of FILE; accepts gzip and unpacks it
 //!
-//! Bodies are created before the measurement starts. The output includes the client's CPU time, which shows whether the
+//! Requests are created before the measurement starts. The output includes the client's CPU time, which shows whether the
 //! client or the server was the bottleneck.
 
 use std::error::Error;
@@ -17,6 +18,7 @@ use std::sync::{Barrier, Mutex};
 use std::time::{Duration, Instant};
 
 use flate2::Compression;
+use flate2::bufread::GzDecoder;
 use flate2::write::GzEncoder;
 use serde_json::json;
 
@@ -30,10 +32,8 @@ const TICKS_PER_SECOND: f64 = 100.0;
 /// The requests to send, and their target.
 struct Load {
     authority: String,
-    path: String,
-    bodies: Vec<Vec<u8>>,
-    method: &'static str,
-    gzip: bool,
+    /// Heads and bodies.
+    requests: Vec<(String, Vec<u8>)>,
     next: AtomicUsize,
 }
 
@@ -52,35 +52,63 @@ fn main() -> ExitCode {
 
 fn run(arguments: &[String]) -> Outcome<String> {
     let [url, file, connections, count, rest @ ..] = arguments else {
-        return Err("usage: bench-client URL FILE|- CONNECTIONS LINES|REQUESTS [gzip]".into());
+        return Err(
+            "usage: bench-client URL FILE|- CONNECTIONS LINES|REQUESTS [gzip|paths]".into(),
+        );
     };
     let (connections, count): (usize, usize) = (connections.parse()?, count.parse()?);
-    let gzip = rest.first().is_some_and(|word| word == "gzip");
     let text = if file == "-" {
         Vec::new()
     } else {
         fs::read(file)?
     };
     let lines = text.iter().filter(|byte| **byte == b'\n').count();
-    let (method, bodies) = if file == "-" {
-        ("GET", vec![Vec::new(); count])
-    } else {
-        ("POST", bodies_of(&text, count, gzip)?)
-    };
-    drop(text);
     let address = url
         .strip_prefix("http://")
         .ok_or("the URL is not http://")?;
     let (authority, path) = address.split_once('/').unwrap_or((address, ""));
+    let request = |start: &str, header: &str, body: Vec<u8>| {
+        let length = body.len();
+        (
+            format!(
+                "{start} HTTP/1.1\r\nHost: {authority}\r\nContent-Length: {length}\r\n{header}\r\n"
+            ),
+            body,
+        )
+    };
+    let requests: Vec<(String, Vec<u8>)> = match rest.first().map(String::as_str) {
+        _ if file == "-" => vec![request(&format!("GET /{path}"), "", Vec::new()); count],
+        Some("paths") => {
+            let get = |path| {
+                request(
+                    &format!("GET {path}"),
+                    "Accept-Encoding: gzip\r\n",
+                    Vec::new(),
+                )
+            };
+            str::from_utf8(&text)?.lines().map(get).collect()
+        }
+        word => {
+            let gzip = word == Some("gzip");
+            let header = if gzip {
+                "Content-Encoding: gzip\r\n"
+            } else {
+                ""
+            };
+            let post = |body| request(&format!("POST /{path}"), header, body);
+            bodies_of(&text, count, gzip)?
+                .into_iter()
+                .map(post)
+                .collect()
+        }
+    };
+    drop(text);
+    let bytes: usize = requests.iter().map(|(_, body)| body.len()).sum();
     let load = Load {
         authority: authority.to_string(),
-        path: format!("/{path}"),
-        bodies,
-        method,
-        gzip,
+        requests,
         next: AtomicUsize::new(0),
     };
-    let bytes: usize = load.bodies.iter().map(Vec::len).sum();
     let (seconds, cpu, mut waits) = send_all(&load, connections)?;
     waits.sort_unstable();
     let wait_ms = |part: f64| {
@@ -91,7 +119,7 @@ fn run(arguments: &[String]) -> Outcome<String> {
     };
     let report = json!({
         "seconds": seconds,
-        "requests": load.bodies.len(),
+        "requests": load.requests.len(),
         "lines": lines,
         "bytes": bytes,
         "p50_ms": wait_ms(0.5),
@@ -125,7 +153,7 @@ fn bodies_of(text: &[u8], lines: usize, gzip: bool) -> Outcome<Vec<Vec<u8>>> {
 
 /// Sends all bodies. Returns the elapsed seconds, the client's CPU seconds and the latency of each response.
 fn send_all(load: &Load, connections: usize) -> Outcome<(f64, f64, Vec<Duration>)> {
-    let waits = Mutex::new(Vec::with_capacity(load.bodies.len()));
+    let waits = Mutex::new(Vec::with_capacity(load.requests.len()));
     let failed: Mutex<Option<Box<dyn Error + Send + Sync>>> = Mutex::new(None);
     let ready = Barrier::new(connections + 1);
     let mut streams = Vec::new();
@@ -168,19 +196,7 @@ fn send_all(load: &Load, connections: usize) -> Outcome<(f64, f64, Vec<Duration>
 fn send_some(load: &Load, stream: TcpStream, waits: &mut Vec<Duration>) -> Outcome<()> {
     let mut reader = BufReader::new(stream.try_clone()?);
     let mut writer = stream;
-    while let Some(body) = load.bodies.get(load.next.fetch_add(1, Ordering::Relaxed)) {
-        let encoding = if load.gzip {
-            "Content-Encoding: gzip\r\n"
-        } else {
-            ""
-        };
-        let head = format!(
-            "{} {} HTTP/1.1\r\nHost: {}\r\nContent-Length: {}\r\n{encoding}\r\n",
-            load.method,
-            load.path,
-            load.authority,
-            body.len()
-        );
+    while let Some((head, body)) = load.requests.get(load.next.fetch_add(1, Ordering::Relaxed)) {
         let began = Instant::now();
         // Small requests leave in one segment, like those of real clients.
         let sent = writer.write_vectored(&[IoSlice::new(head.as_bytes()), IoSlice::new(body)])?;
@@ -200,7 +216,7 @@ fn send_some(load: &Load, stream: TcpStream, waits: &mut Vec<Duration>) -> Outco
 fn read_answer(reader: &mut BufReader<TcpStream>) -> Outcome<()> {
     let mut line = String::new();
     let mut status = String::new();
-    let (mut length, mut is_chunked) = (0, false);
+    let (mut length, mut is_chunked, mut is_gzip) = (0, false, false);
     loop {
         line.clear();
         if reader.read_line(&mut line)? == 0 {
@@ -215,6 +231,7 @@ fn read_answer(reader: &mut BufReader<TcpStream>) -> Outcome<()> {
             match name.to_ascii_lowercase().as_str() {
                 "content-length" => length = value.trim().parse()?,
                 "transfer-encoding" => is_chunked = value.trim().eq_ignore_ascii_case("chunked"),
+                "content-encoding" => is_gzip = value.trim() == "gzip",
                 _ => {}
             }
         }
@@ -227,6 +244,9 @@ fn read_answer(reader: &mut BufReader<TcpStream>) -> Outcome<()> {
             body
         }
     };
+    if is_gzip {
+        std::io::copy(&mut GzDecoder::new(&body[..]), &mut std::io::sink())?;
+    }
     if status
         .split(' ')
         .nth(1)

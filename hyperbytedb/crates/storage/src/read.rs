@@ -1,6 +1,7 @@
 //! The read path: a consistent view of one measurement, and the way its sources are read and merged.
 
 pub mod cast_report;
+mod duplicates;
 pub mod file_part;
 pub mod merge_part;
 mod overlap;

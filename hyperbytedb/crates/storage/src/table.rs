@@ -16,10 +16,12 @@ use crate::memtable::run::SortedRun;
 use crate::rows::ColumnId;
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex};
+use crate::table::overlaps::KnownOverlaps;
 use crate::table::tombstone::{DatabaseTombstone, Met, Tombstones};
 use crate::table::watch::Watch;
 
 mod columns;
+pub mod overlaps;
 mod questions;
 pub mod schema;
 pub mod series_bounds;
@@ -35,6 +37,7 @@ pub struct Table {
     dropped: AtomicBool,
     /// Set when expired rows were removed, which may leave series without points.
     lost_rows: AtomicBool,
+    pub(crate) overlaps: KnownOverlaps,
     inner: RwLock<TableInner>,
 }
 
@@ -78,6 +81,7 @@ impl Table {
             stored,
             dropped: AtomicBool::new(false),
             lost_rows: AtomicBool::new(false),
+            overlaps: KnownOverlaps::default(),
             inner: RwLock::new(TableInner::default()),
         }
     }

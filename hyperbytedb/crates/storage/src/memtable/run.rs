@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use arrow_array::Array;
 
@@ -14,9 +15,13 @@ use crate::series::tag_index::SeriesSet;
 /// for every read would touch memory all over the run.
 const OFFSET_ROWS: usize = 8;
 
+static NEXT_ID: AtomicU64 = AtomicU64::new(0);
+
 /// The rows of a memtable, with the bounds that let readers skip them.
 #[derive(Debug, Clone)]
 pub struct SortedRun {
+    /// Unique within the process.
+    pub(crate) id: u64,
     pub rows: Arc<Rows>,
     pub min_time: i64,
     pub max_time: i64,
@@ -83,6 +88,7 @@ impl SortedRun {
                 .map_or(0, size_of_val::<[SeriesRows]>);
         let (min_version, max_version) = rows.version_bounds();
         Some(Self {
+            id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
             rows: Arc::new(rows),
             min_time,
             max_time,

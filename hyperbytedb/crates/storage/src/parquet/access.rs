@@ -9,7 +9,7 @@ use parking_lot::RwLock;
 use super::damaged_files::DamagedFiles;
 use super::footer::{Footer, FooterCache, damaged};
 use super::page_cache::PageCacheStatus;
-use super::read::{self, RowRange};
+use super::read::{self, Reading, RowRange};
 use super::series_ranges::SeriesReader;
 use super::writer::{FileContents, FileSpec, FileWriter, write_file};
 use crate::catalog::file::FileEntry;
@@ -146,7 +146,7 @@ impl DataFiles {
         damaged(&self.local_path(file), message)
     }
 
-    /// Reads the given rows whose times are in the range (both ends included), with their versions.
+    /// Reads the given rows whose times are in the range (both ends included).
     ///
     /// # Errors
     /// When the file is missing or damaged.
@@ -155,31 +155,12 @@ impl DataFiles {
         file: &FileEntry,
         footer: &Footer,
         columns: &[(ColumnId, String)],
-        rows: &[RowRange],
-        time: (i64, i64),
+        rows: (&[RowRange], (i64, i64)),
+        reading: Reading,
     ) -> Result<Rows> {
         let path = self.local_path(file);
         let open = self.opened(file)?;
-        let rows = read::read_rows((&path, open), file, footer, columns, (rows, time), true);
-        rows.inspect_err(|error| self.failed(file, error))
-    }
-
-    /// As [`DataFiles::read`], for rows that are not merged with others: no versions are read, and all rows get the
-    /// file's highest one.
-    ///
-    /// # Errors
-    /// When the file is missing or damaged.
-    pub fn read_values(
-        &self,
-        file: &FileEntry,
-        footer: &Footer,
-        columns: &[(ColumnId, String)],
-        rows: &[RowRange],
-        time: (i64, i64),
-    ) -> Result<Rows> {
-        let path = self.local_path(file);
-        let open = self.opened(file)?;
-        let rows = read::read_rows((&path, open), file, footer, columns, (rows, time), false);
+        let rows = read::read_rows((&path, open), file, footer, columns, rows, reading);
         rows.inspect_err(|error| self.failed(file, error))
     }
 

@@ -9,6 +9,7 @@ use arrow_schema::{DataType, TimeUnit};
 use parquet::basic::{CompressionCodec, Type};
 use parquet::file::metadata::ParquetMetaData;
 use parquet::file::page_index::offset_index::PageLocation;
+use twox_hash::XxHash3_64;
 
 use super::footer::Footer;
 use super::page::{Header, Packing, PageError, Scratch};
@@ -58,6 +59,13 @@ pub fn read(
         return Err(PageError::Damaged(FEWER_ROWS));
     }
     let mut out = Values::with_capacity(total.min(CAPACITY_MAX) as usize);
+    let picked = picked_place(footer, leaf, rows).filter(|_| again);
+    if let Some(numbers) = picked.and_then(|place| footer.page_cache.get(place))
+        && numbers.len() as u64 == total
+    {
+        numbers.append(0..numbers.len(), &mut out.bits);
+        return Ok(out.into_array(data_type));
+    }
     let (mut start, mut rest) = (0_u64, rows);
     for (group, places) in metadata.row_groups().iter().zip(offsets) {
         let end = start + group.num_rows() as u64;
@@ -87,7 +95,24 @@ pub fn read(
     if out.bits.len() as u64 != total {
         return Err(PageError::Damaged(FEWER_ROWS));
     }
+    if let Some(place) = picked.filter(|_| out.valid.is_none()) {
+        footer.page_cache.keep(place, &out.bits);
+    }
     Ok(out.into_array(data_type))
+}
+
+/// The place in the page cache for single rows, such as the newest one of each series. Each costs a whole page, so they
+/// still fit into the cache when their pages do not. The offset is negative, which that of no page is.
+fn picked_place(footer: &Footer, leaf: usize, rows: &[Range<u64>]) -> Option<(u64, i64)> {
+    let are_single = rows.iter().all(|rows| rows.end - rows.start == 1);
+    are_single.then(|| {
+        let bytes: Vec<u8> = rows
+            .iter()
+            .flat_map(|rows| rows.start.to_le_bytes())
+            .collect();
+        let hash = XxHash3_64::oneshot_with_seed(leaf as u64, &bytes);
+        (footer.number, hash.cast_signed() | i64::MIN)
+    })
 }
 
 fn is_readable(metadata: &ParquetMetaData, leaf: usize, data_type: &DataType) -> bool {

@@ -13,6 +13,9 @@ use super::numbers::Numbers;
 /// The number of the file, from [`super::dictionaries::Dictionaries::number`], and the offset in it.
 type Place = (u64, i64);
 
+/// The approximate memory of an entry in addition to its numbers, in bytes.
+const ENTRY_BYTES: u64 = 96;
+
 /// Keeps pages that are used repeatedly; a scan that exceeds the cache does not evict them.
 pub struct PageCache {
     pages: Cache<Place, Arc<Numbers>, Bytes, RandomState>,
@@ -23,7 +26,7 @@ struct Bytes;
 
 impl Weighter<Place, Arc<Numbers>> for Bytes {
     fn weight(&self, _place: &Place, page: &Arc<Numbers>) -> u64 {
-        page.bytes() as u64
+        page.bytes() as u64 + ENTRY_BYTES
     }
 }
 

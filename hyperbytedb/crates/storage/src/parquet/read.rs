@@ -27,6 +27,17 @@ use crate::series::{SeriesId, SeriesIndex};
 /// The maximum number of rows for which memory is reserved before they are read.
 const ROWS_RESERVED_MAX: u64 = 1 << 20;
 
+/// What rows are read for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reading {
+    /// For a query that does not merge them. All rows get the file's highest version.
+    Values,
+    /// For a query that merges them: with their versions.
+    Versions,
+    /// For work in the background: with their versions, and past the page cache.
+    Once,
+}
+
 /// Rows of one series to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RowRange {
@@ -120,8 +131,7 @@ fn chosen_ends_at(last: &RowRange, series: SeriesId, row: u64) -> bool {
     last.series == series && last.first_row + last.rows == row
 }
 
-/// Reads the selected rows whose times are in the range (both ends included). `with_versions` also reads their
-/// versions, for rows that are merged with others.
+/// Reads the selected rows whose times are in the range (both ends included).
 ///
 /// # Errors
 /// When the file is missing or damaged.
@@ -131,7 +141,7 @@ pub fn read_rows(
     footer: &Footer,
     columns: &[(ColumnId, String)],
     (chosen, time): (&[RowRange], (i64, i64)),
-    with_versions: bool,
+    reading: Reading,
 ) -> Result<Rows> {
     let mut scratch = Scratch::take();
     let mut reader = FileReader {
@@ -139,9 +149,8 @@ pub fn read_rows(
         file,
         footer,
         scratch: &mut scratch,
-        // A merge reads the rows only once.
-        again: !with_versions,
-        with_versions: with_versions && entry.has_versions,
+        again: reading != Reading::Once,
+        with_versions: reading != Reading::Values && entry.has_versions,
     };
     let rows = reader.rows(entry, columns, chosen, time);
     scratch.give_back();

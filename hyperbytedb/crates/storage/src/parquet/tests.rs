@@ -28,6 +28,7 @@ use crate::clock::Version;
 use crate::error::StorageError;
 use crate::faults::NoFaults;
 use crate::files::{Answer, LocalStore, Remote};
+use crate::parquet::read::Reading;
 use crate::rows::{Column, Rows, Versions};
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex, encode_key};
@@ -217,11 +218,13 @@ fn check_ours(
         let some: SeriesSet = index.ids().filter(|_| dice.below(3) > 0).collect();
         let some = (turn % 2 == 1).then_some(some);
         let chosen = select_rows(&footer, time, index, some.as_ref());
-        let read = data.read(entry, &footer, &wanted, &chosen, time).unwrap();
+        let read = data
+            .read(entry, &footer, &wanted, (&chosen, time), Reading::Once)
+            .unwrap();
         // The second read comes from the cache, unless an earlier one already did.
         for _ in 0..2 {
             let values = data
-                .read_values(entry, &footer, &wanted, &chosen, time)
+                .read(entry, &footer, &wanted, (&chosen, time), Reading::Values)
                 .unwrap();
             assert_eq!(values.times, read.times);
             for (one, other) in values.columns.iter().zip(&read.columns) {
@@ -333,7 +336,7 @@ proptest! {
         if let Ok(footer) = data.footer(&entry) {
             let time = (i64::MIN, i64::MAX);
             let chosen = select_rows(&footer, time, &index, None);
-            let _ = data.read(&entry, &footer, &wanted, &chosen, time);
+            let _ = data.read(&entry, &footer, &wanted, (&chosen, time), Reading::Once);
         }
     }
 }
@@ -391,7 +394,7 @@ fn a_file_whose_bytes_do_not_come_is_not_damaged() {
             let chosen = select_rows(&footer, time, &index, None);
             // The library reads the last of these columns.
             let wanted = [(3, "f3".to_string()), (4, "f4".to_string())];
-            data.read(&entry, &footer, &wanted, &chosen, time)
+            data.read(&entry, &footer, &wanted, (&chosen, time), Reading::Once)
         });
         match read {
             Err(error) => assert!(

@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
+use crate::catalog::file::FileEntry;
 use crate::error::Result;
 use crate::files::FileHandle;
 use crate::parquet::footer::Footer;
-use crate::parquet::read::RowRange;
+use crate::parquet::read::{Reading, RowRange};
 use crate::read::view::ReadView;
-use crate::rows::ColumnId;
+use crate::rows::retyped::RetypedField;
+use crate::rows::{ColumnId, Rows};
 use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
 
@@ -178,6 +180,81 @@ fn end_of(range: &RowRange, last: bool, rows: u64) -> RowRange {
 }
 
 impl ReadView {
+    /// Rows of one file, unmerged, of the selected series and in the view's time. For times outside of the windows.
+    ///
+    /// # Errors
+    /// When the file is missing or damaged.
+    pub fn read_file(&self, file: &FileEntry, columns: &[ColumnId]) -> Result<Rows> {
+        let (footer, chosen) = self.rows_in_file(file, self.time)?;
+        self.read_ranges(file, &footer, &chosen, columns)
+    }
+
+    fn read_ranges(
+        &self,
+        file: &FileEntry,
+        footer: &Footer,
+        chosen: &[RowRange],
+        columns: &[ColumnId],
+    ) -> Result<Rows> {
+        let wanted = self.in_file(file, &self.retyped.sources_of(columns));
+        // Versions decide between the values of one field in several types.
+        let is_mixed = |field: &RetypedField| {
+            wanted
+                .iter()
+                .filter(|(id, _)| field.sources.contains(id))
+                .count()
+                > 1
+        };
+        let reading = match self.retyped.0.iter().any(is_mixed) {
+            true => Reading::Versions,
+            false => Reading::Values,
+        };
+        let rows = self
+            .data
+            .read(file, footer, &wanted, (chosen, self.time), reading)?;
+        Ok(self.retyped.cast(rows))
+    }
+
+    /// The selected rows of a file, cut into parts of about `rows_max` rows that can be
+    /// read one by one.
+    ///
+    /// # Errors
+    /// When the file is missing or damaged.
+    pub fn file_parts(&self, file: &Arc<FileHandle>, rows_max: u64) -> Result<Vec<FilePart>> {
+        let (_, chosen) = self.rows_in_file(file, self.time)?;
+        let mut parts: Vec<FilePart> = Vec::new();
+        for chosen in chosen {
+            match parts.last_mut() {
+                Some(part) if part.rows + chosen.rows <= rows_max => part.push(chosen),
+                _ => parts.push(FilePart::new(file.clone(), chosen)),
+            }
+        }
+        Ok(parts)
+    }
+
+    /// Rows of one part in the view's time, unmerged. For times outside of the windows.
+    ///
+    /// # Errors
+    /// When the file is missing or damaged.
+    pub fn read_part(&self, part: &FilePart, columns: &[ColumnId]) -> Result<Rows> {
+        let footer = self.data.footer(&part.file)?;
+        self.read_ranges(&part.file, &footer, &part.chosen, columns)
+    }
+
+    /// As [`ReadView::read_part`], for stored columns, with the versions that merging needs.
+    pub(crate) fn read_part_to_merge(&self, part: &FilePart, columns: &[ColumnId]) -> Result<Rows> {
+        let footer = self.data.footer(&part.file)?;
+        let (file, wanted) = (&part.file, self.in_file(&part.file, columns));
+        let data = &self.data;
+        data.read(
+            file,
+            &footer,
+            &wanted,
+            (&part.chosen, self.time),
+            Reading::Versions,
+        )
+    }
+
     /// Tells which rows of the part's file have a value of a column, as far as the footer shows.
     ///
     /// # Errors

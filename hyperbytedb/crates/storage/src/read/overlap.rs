@@ -9,7 +9,19 @@ use crate::table::tombstone::ResolvedTombstone;
 /// The maximum number of windows; further ones are joined.
 const WINDOWS_MAX: usize = 16;
 
-/// The times in which sources overlap, or in which a tombstone applies to one, together with the `further` ones.
+/// The times in which sources overlap.
+pub fn overlaps_of(
+    files: &[Arc<FileHandle>],
+    runs: &[SortedRun],
+    time: (i64, i64),
+) -> Vec<(i64, i64)> {
+    let of_files = files.iter().map(|file| (file.min_time, file.max_time));
+    let of_runs = runs.iter().map(|run| (run.min_time, run.max_time));
+    let sources: Vec<(i64, i64)> = of_files.chain(of_runs).collect();
+    within(overlaps(&sources), time)
+}
+
+/// The times in which a tombstone applies to a source, together with the `further` ones.
 pub fn windows_of<'a>(
     stones: impl Iterator<Item = &'a ResolvedTombstone>,
     files: &[Arc<FileHandle>],
@@ -17,11 +29,7 @@ pub fn windows_of<'a>(
     further: impl Iterator<Item = (i64, i64)>,
     time: (i64, i64),
 ) -> Vec<(i64, i64)> {
-    let of_files = files.iter().map(|file| (file.min_time, file.max_time));
-    let of_runs = runs.iter().map(|run| (run.min_time, run.max_time));
-    let sources: Vec<(i64, i64)> = of_files.chain(of_runs).collect();
-    let mut windows = overlaps(&sources);
-    windows.extend(further);
+    let mut windows: Vec<(i64, i64)> = further.collect();
     for held in stones {
         // Readers leave out columns of fields that were dropped after everything in a file.
         let is_whole = |file: &FileHandle| {
@@ -37,6 +45,11 @@ pub fn windows_of<'a>(
             windows.push((stone.min_time.max(min), stone.max_time.min(max)));
         }
     }
+    within(windows, time)
+}
+
+/// The parts of windows within a range of time, joined.
+fn within(windows: Vec<(i64, i64)>, time: (i64, i64)) -> Vec<(i64, i64)> {
     let clipped = windows
         .into_iter()
         .map(|(from, to)| (from.max(time.0), to.min(time.1)))

@@ -13,7 +13,7 @@ use crate::files::FileHandle;
 use crate::parquet::PAGE_ROWS;
 use crate::parquet::access::DataFiles;
 use crate::parquet::footer::Footer;
-use crate::parquet::read::{RowRange, select_of_series};
+use crate::parquet::read::{Reading, RowRange, select_of_series};
 use crate::parquet::series_ranges::{SeriesReader, Span};
 use crate::rows::merge::{Hide, MergeOptions, merge};
 use crate::rows::{ColumnId, Rows};
@@ -387,7 +387,7 @@ impl<'a> Source<'a> {
                 for (id, span) in spans {
                     select_of_series(footer, (span, id), time, &mut chosen);
                 }
-                data.read(file, footer, columns, &chosen, time)
+                data.read(file, footer, columns, (&chosen, time), Reading::Once)
             }
             Source::Run { rows, .. } => {
                 let within = |(_, span): &(SeriesId, Span)| {

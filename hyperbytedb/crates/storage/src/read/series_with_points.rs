@@ -10,7 +10,7 @@ use crate::files::FileHandle;
 use crate::memtable::run::SortedRun;
 use crate::parquet::access::DataFiles;
 use crate::parquet::footer::Footer;
-use crate::parquet::read::select_rows;
+use crate::parquet::read::{Reading, select_rows};
 use crate::read::file_part::is_complete;
 use crate::read::series_walk::{SeriesWalk, Walk};
 use crate::rows::Rows;
@@ -163,7 +163,9 @@ impl Sources<'_> {
             return self.add_values(file, &unsure, found);
         }
         let chosen = select_rows(&footer, self.time, &self.table.read().series, Some(&unsure));
-        let rows = self.data.read(file, &footer, &[], &chosen, self.time)?;
+        let rows = self
+            .data
+            .read(file, &footer, &[], (&chosen, self.time), Reading::Once)?;
         // In the order of the file, where ids may not rise.
         for (id, part) in rows.by_series() {
             if self.has_visible(&rows, id, part.start, part.end) {

@@ -14,14 +14,13 @@ use crate::files::FileHandle;
 use crate::memtable::run::SortedRun;
 use crate::parquet::access::DataFiles;
 use crate::parquet::footer::Footer;
-use crate::parquet::read::{RowRange, select_rows};
-use crate::read::file_part::FilePart;
-use crate::read::overlap::{even_slices, windows_of};
+use crate::parquet::read::{Reading, RowRange, select_rows};
+use crate::read::overlap::{even_slices, overlaps_of, windows_of};
 use crate::read::run_part::{self, RunPart};
 use crate::read::series_with_points::Sources;
 use crate::rows::merge::Hide;
 use crate::rows::merge::{MergeOptions, merge};
-use crate::rows::retyped::{Retyped, RetypedField};
+use crate::rows::retyped::Retyped;
 use crate::rows::{ColumnId, Rows, push_range};
 use crate::series::tag_index::SeriesSet;
 use crate::table::Table;
@@ -46,6 +45,8 @@ pub struct ReadView {
     /// Sorted and disjoint. Within these windows rows must come from [`ReadView::merged`], outside of them from files
     /// and runs directly.
     pub windows: Vec<(i64, i64)>,
+    /// The part of the windows that is due to overlapping sources.
+    pub(crate) overlaps: Vec<(i64, i64)>,
     pub(crate) tombstones: Tombstones,
     selection: Option<SeriesSet>,
     pub(crate) data: Arc<DataFiles>,
@@ -84,12 +85,14 @@ impl ReadView {
             time,
             files,
             runs,
+            overlaps: Vec::new(),
             windows: Vec::new(),
             data,
             table: table.clone(),
         };
         drop(inner);
-        view.windows = view.overlaps_in_time(&[]);
+        view.overlaps = overlaps_of(&view.files, &view.runs, time);
+        view.windows = view.find_windows(&[]);
         view
     }
 
@@ -145,7 +148,7 @@ impl ReadView {
     }
 
     /// The range of time in which a window has rows, and their number, as far as the sources' bounds tell.
-    fn extent(&self, window: (i64, i64)) -> (Option<(i64, i64)>, u64) {
+    pub(crate) fn extent(&self, window: (i64, i64)) -> (Option<(i64, i64)>, u64) {
         let files = self
             .files
             .iter()
@@ -188,25 +191,8 @@ impl ReadView {
     /// When a file is missing or damaged.
     pub fn merge_slice(&self, slice: (i64, i64), columns: &[ColumnId]) -> Result<Rows> {
         let columns = &self.retyped.sources_of(columns);
-        let mut owned = Vec::new();
-        for file in &self.files {
-            if file.min_time <= slice.1 && file.max_time >= slice.0 {
-                let wanted = self.in_file(file, columns);
-                let (footer, chosen) = self.rows_in_file(file, slice)?;
-                let rows = self.data.read(file, &footer, &wanted, &chosen, slice);
-                owned.push(rows?);
-            }
-        }
-        let mut whole: Vec<&Rows> = Vec::new();
-        for run in &self.runs {
-            if run.min_time <= slice.1 && run.max_time >= slice.0 {
-                match self.part_of_run(run, slice, columns) {
-                    Some(part) => owned.push(part),
-                    None => whole.push(&run.rows),
-                }
-            }
-        }
-        let sources: Vec<&Rows> = owned.iter().chain(whole).collect();
+        let sources = self.read_slice(slice, columns)?;
+        let sources: Vec<&Rows> = sources.iter().map(AsRef::as_ref).collect();
         let options = MergeOptions {
             ranks: None,
             columns: Some(columns),
@@ -216,72 +202,47 @@ impl ReadView {
         Ok(self.retyped.cast(merge(&sources, &options)))
     }
 
-    /// Rows of one file, unmerged, of the selected series and in the view's time. For times outside of the windows.
-    ///
-    /// # Errors
-    /// When the file is missing or damaged.
-    pub fn read_file(&self, file: &FileEntry, columns: &[ColumnId]) -> Result<Rows> {
-        let (footer, chosen) = self.rows_in_file(file, self.time)?;
-        self.read_ranges(file, &footer, &chosen, columns)
-    }
-
-    fn read_ranges(
+    /// The rows of each source within a slice, with some stored columns.
+    pub(crate) fn read_slice(
         &self,
-        file: &FileEntry,
-        footer: &Footer,
-        chosen: &[RowRange],
+        slice: (i64, i64),
         columns: &[ColumnId],
-    ) -> Result<Rows> {
-        let wanted = self.in_file(file, &self.retyped.sources_of(columns));
-        // Versions decide between the values of one field in several types.
-        let is_mixed = |field: &RetypedField| {
-            wanted
-                .iter()
-                .filter(|(id, _)| field.sources.contains(id))
-                .count()
-                > 1
-        };
-        let rows = match self.retyped.0.iter().any(is_mixed) {
-            true => self.data.read(file, footer, &wanted, chosen, self.time)?,
-            false => self
-                .data
-                .read_values(file, footer, &wanted, chosen, self.time)?,
-        };
-        Ok(self.retyped.cast(rows))
-    }
-
-    /// The selected rows of a file, cut into parts of about `rows_max` rows that can be
-    /// read one by one.
-    ///
-    /// # Errors
-    /// When the file is missing or damaged.
-    pub fn file_parts(&self, file: &Arc<FileHandle>, rows_max: u64) -> Result<Vec<FilePart>> {
-        let (_, chosen) = self.rows_in_file(file, self.time)?;
-        let mut parts: Vec<FilePart> = Vec::new();
-        for chosen in chosen {
-            match parts.last_mut() {
-                Some(part) if part.rows + chosen.rows <= rows_max => part.push(chosen),
-                _ => parts.push(FilePart::new(file.clone(), chosen)),
-            }
+    ) -> Result<Vec<Arc<Rows>>> {
+        let mut sources = Vec::new();
+        for file in self.files_within(slice) {
+            let wanted = self.in_file(file, columns);
+            let (footer, chosen) = self.rows_in_file(file, slice)?;
+            let reading = if wanted.is_empty() {
+                Reading::Values
+            } else {
+                Reading::Versions
+            };
+            sources.push(
+                self.data
+                    .read(file, &footer, &wanted, (&chosen, slice), reading)?
+                    .into(),
+            );
         }
-        Ok(parts)
+        for run in self.runs_within(slice) {
+            let part = self.part_of_run(run, slice, columns);
+            sources.push(part.map_or_else(|| run.rows.clone(), Arc::new));
+        }
+        Ok(sources)
     }
 
-    /// Rows of one part in the view's time, unmerged. For times outside of the windows.
-    ///
-    /// # Errors
-    /// When the file is missing or damaged.
-    pub fn read_part(&self, part: &FilePart, columns: &[ColumnId]) -> Result<Rows> {
-        let footer = self.data.footer(&part.file)?;
-        self.read_ranges(&part.file, &footer, &part.chosen, columns)
+    pub(crate) fn files_within(
+        &self,
+        (from, to): (i64, i64),
+    ) -> impl Iterator<Item = &Arc<FileHandle>> {
+        self.files
+            .iter()
+            .filter(move |file| file.min_time <= to && file.max_time >= from)
     }
 
-    /// As [`ReadView::read_part`], for stored columns, with the versions that merging needs.
-    pub(crate) fn read_part_to_merge(&self, part: &FilePart, columns: &[ColumnId]) -> Result<Rows> {
-        let footer = self.data.footer(&part.file)?;
-        let (file, wanted) = (&part.file, self.in_file(&part.file, columns));
-        let data = &self.data;
-        data.read(file, &footer, &wanted, &part.chosen, self.time)
+    pub(crate) fn runs_within(&self, (from, to): (i64, i64)) -> impl Iterator<Item = &SortedRun> {
+        self.runs
+            .iter()
+            .filter(move |run| run.min_time <= to && run.max_time >= from)
     }
 
     /// A file's footer, and the positions of the selected series' rows within a time range. The table's lock is held
@@ -350,11 +311,11 @@ impl ReadView {
         sources.present(series)
     }
 
-    /// The same view, restricted to some series.
+    /// The same view, restricted to some series. It keeps its windows, so that a reader can go on with its plan.
     #[must_use]
     pub fn of(&self, series: SeriesSet) -> ReadView {
         let mut view = self.clone();
-        view.select(series);
+        view.selection = Some(series);
         view
     }
 
@@ -371,13 +332,21 @@ impl ReadView {
     pub fn select(&mut self, series: SeriesSet) {
         self.selection = Some(series);
         if self.tombstones.any() {
-            self.windows = self.overlaps_in_time(&[]);
+            self.windows = self.find_windows(&[]);
+        }
+    }
+
+    /// Narrows the windows to some of the overlaps.
+    pub(crate) fn set_overlaps(&mut self, overlaps: Vec<(i64, i64)>) {
+        if overlaps != self.overlaps {
+            self.overlaps = overlaps;
+            self.windows = self.find_windows(&[]);
         }
     }
 
     /// Extends the windows to the files in which some columns need a cast, for readers that open files directly.
     pub fn merge_cast_files(&mut self, columns: &[ColumnId]) {
-        self.windows = self.overlaps_in_time(columns);
+        self.windows = self.find_windows(columns);
     }
 
     /// Returns true if a file has values of some columns in another type.
@@ -392,7 +361,7 @@ impl ReadView {
 
     /// The times in which sources overlap, a tombstone hides points of the selected series, or values need a cast: all
     /// in memory, which is otherwise read in place, and those of `cast_in_files`.
-    fn overlaps_in_time(&self, cast_in_files: &[ColumnId]) -> Vec<(i64, i64)> {
+    fn find_windows(&self, cast_in_files: &[ColumnId]) -> Vec<(i64, i64)> {
         let selection = self.selection.as_ref();
         let meets = |met: &SeriesSet| selection.is_none_or(|series| !met.is_disjoint(series));
         let stones = self.tombstones.iter().filter(|stone| meets(stone.met()));
@@ -412,7 +381,13 @@ impl ReadView {
             .iter()
             .filter(|file| self.needs_cast(file, cast_in_files));
         let cast = runs.chain(files.map(|file| (file.min_time, file.max_time)));
-        windows_of(stones, &self.files, &self.runs, cast, self.time)
+        windows_of(
+            stones,
+            &self.files,
+            &self.runs,
+            cast.chain(self.overlaps.iter().copied()),
+            self.time,
+        )
     }
 
     /// The selected series, or `None` if all are selected.
@@ -472,15 +447,12 @@ impl ReadView {
     /// The approximate number of rows that are merged for a slice.
     #[must_use]
     pub fn rows_of_slice(&self, slice: (i64, i64)) -> u64 {
-        let meets = |min: i64, max: i64| min <= slice.1 && slice.0 <= max;
         let selected = self.selection.as_ref().map(SeriesSet::len);
         let of_file = |file: &Arc<FileHandle>| match selected {
             Some(selected) if selected < file.series => file.rows / file.series * selected,
             _ => file.rows,
         };
-        let files = self.files.iter();
-        let files = files.filter(|file| meets(file.min_time, file.max_time));
-        files.map(of_file).sum::<u64>() + self.rows_of_runs(slice)
+        self.files_within(slice).map(of_file).sum::<u64>() + self.rows_of_runs(slice)
     }
 
     /// The approximate number of rows of a run within a slice of time.

@@ -251,7 +251,7 @@ pub fn seen_between(engine: &Engine, measurement: &str, from: i64, to: i64) -> S
 /// All values of a measurement that a reader sees in one policy and a range of time.
 pub fn seen_of(engine: &Engine, name: &TableName, time: (i64, i64)) -> Seen {
     let mut seen = Seen::new();
-    let Some(view) = engine.read_view(name, time).unwrap() else {
+    let Some(mut view) = engine.read_view(name, time).unwrap() else {
         return seen;
     };
     let columns: Vec<u32> = (0..view.columns.len() as u32).collect();
@@ -273,6 +273,9 @@ pub fn seen_of(engine: &Engine, name: &TableName, time: (i64, i64)) -> Seen {
     for rows_max in [4, 16, 1_000] {
         assert_eq!(seen_in_parts(&view, &columns, rows_max), seen);
     }
+    view.examine_overlaps(|_| Result::Ok(())).unwrap();
+    view.skip_known_overlaps();
+    assert_eq!(seen_in_parts(&view, &columns, 16), seen);
     seen
 }
 

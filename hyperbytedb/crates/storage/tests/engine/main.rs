@@ -26,6 +26,7 @@ mod log_damage;
 mod merge_failures;
 mod model;
 mod ordered;
+mod overlaps;
 mod power;
 mod races;
 mod records;

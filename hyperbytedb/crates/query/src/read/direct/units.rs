@@ -91,6 +91,10 @@ impl ScanUnits {
             _ => threads_max,
         };
         let nearest = Nearest::of(scan, &view).filter(|_| filter.is_none());
+        if end.is_none() && nearest.is_none() {
+            view.examine_overlaps(|rows| budget.check(rows / AGGREGATED_VALUES))?;
+        }
+        view.skip_known_overlaps();
         let (list, rows) = match end {
             Some(_) => (Vec::new(), ends::cost(view.series().len())),
             None if let Some(nearest) = nearest => (Vec::new(), nearest.rows(&view)),

@@ -11,6 +11,7 @@ use super::*;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate, Tombstone};
 use crate::faults::NoFaults;
 use crate::files::LocalStore;
+use crate::parquet::read::Reading;
 use crate::parquet::writer::{FieldColumn, FileContents, FileSpec, tag_columns};
 use crate::rows::{Column, Versions};
 use crate::series::{SeriesIndex, encode_key};
@@ -195,7 +196,8 @@ fn read_all(data: &DataFiles, file: &FileEntry, index: &SeriesIndex) -> Rows {
         .filter(|(_, own)| file.columns.contains(own))
         .map(|(id, own)| (id, own.physical))
         .collect();
-    data.read(file, &footer, &wanted, &chosen, all).unwrap()
+    data.read(file, &footer, &wanted, (&chosen, all), Reading::Once)
+        .unwrap()
 }
 
 /// Merges files and a run into one file by a walk, and returns its contents.

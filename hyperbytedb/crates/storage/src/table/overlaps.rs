@@ -1,0 +1,59 @@
+//! Remembers whether sources that overlap in time have a point in common. Sources never change, so a finding holds as
+//! long as they exist.
+
+use std::collections::VecDeque;
+
+use parking_lot::Mutex;
+
+/// The number of findings that a table keeps: those of a few views.
+const FINDINGS_MAX: usize = 64;
+
+/// A file or a run, by a number that is never reused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SourceId {
+    File(u64),
+    Run(u64),
+}
+
+/// A range of time (both ends included) with all sources that have rows in it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Overlap {
+    pub time: (i64, i64),
+    /// Sorted.
+    pub sources: Vec<SourceId>,
+}
+
+impl Overlap {
+    fn contains(&self, other: &Overlap) -> bool {
+        let mut sources = other.sources.iter();
+        self.time.0 <= other.time.0
+            && other.time.1 <= self.time.1
+            && sources.all(|id| self.sources.binary_search(id).is_ok())
+    }
+}
+
+/// The overlaps that were examined, the most recently used one last. The flag is true if a point occurs twice.
+#[derive(Debug, Default)]
+pub struct KnownOverlaps(Mutex<VecDeque<(Overlap, bool)>>);
+
+impl KnownOverlaps {
+    /// Whether a point may occur twice in an overlap; `None` if it was not examined.
+    #[must_use]
+    pub fn has_duplicates(&self, overlap: &Overlap) -> Option<bool> {
+        let mut findings = self.0.lock();
+        let at = findings
+            .iter()
+            .rposition(|(known, _)| known.contains(overlap))?;
+        let (known, has_duplicates) = findings.remove(at)?;
+        findings.push_back((known, has_duplicates));
+        Some(has_duplicates)
+    }
+
+    pub fn note(&self, overlap: Overlap, has_duplicates: bool) {
+        let mut findings = self.0.lock();
+        if findings.len() >= FINDINGS_MAX {
+            findings.pop_front();
+        }
+        findings.push_back((overlap, has_duplicates));
+    }
+}

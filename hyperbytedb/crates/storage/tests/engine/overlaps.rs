@@ -1,0 +1,37 @@
+//! Sources that overlap in time are merged only while they may have a point in common.
+
+use storage::{Engine, Result};
+
+use crate::common::{batch, float, open, table, write};
+
+fn windows(engine: &Engine, time: (i64, i64), examines: bool) -> Vec<(i64, i64)> {
+    let mut view = engine.read_view(&table("m"), time).unwrap().unwrap();
+    if examines {
+        view.examine_overlaps(|_| Result::Ok(())).unwrap();
+    }
+    view.skip_known_overlaps();
+    view.windows
+}
+
+#[test]
+fn a_finding_holds_for_its_times_and_sources_only() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open(directory.path(), |config| config.compaction.enabled = false);
+    let value = [("v", float(1.0))];
+    for times in [[1, 4, 8], [3, 6, 9]] {
+        write(
+            &engine,
+            batch("m", &times.map(|time| ("a", time, &value[..]))),
+        );
+        engine.flush().unwrap();
+    }
+    assert_eq!(windows(&engine, (0, 5), true), []);
+    assert_eq!(windows(&engine, (0, 9), false), [(3, 8)]);
+    assert_eq!(windows(&engine, (0, 9), true), []);
+    assert_eq!(windows(&engine, (4, 7), false), []);
+    write(&engine, batch("m", &[("b", 6, &value)]));
+    assert_eq!(windows(&engine, (0, 9), true), []);
+    write(&engine, batch("m", &[("a", 6, &value)]));
+    assert_eq!(windows(&engine, (0, 9), false), [(3, 8)]);
+    assert_eq!(windows(&engine, (0, 9), true), [(3, 8)]);
+}
