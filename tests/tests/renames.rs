@@ -3,6 +3,8 @@
 // A failed `unwrap` simply fails the test.
 #![allow(clippy::unwrap_used)]
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::time::Duration;
 
 use process_tests::client::encode;
@@ -95,6 +97,10 @@ fn nothing_is_overwritten_or_hidden_by_mistake() {
     let node = renamed(&sandbox);
     let client = node.client();
     client.run("CREATE DATABASE f");
+    client.write("f", "m v=9 1");
+    client.run("CREATE CONTINUOUS QUERY q ON e BEGIN SELECT max(v) INTO f.autogen.:MEASUREMENT FROM more GROUP BY time(1h) END");
+    let days = client.get("/api/v1/export?db=e&measurement=m&format=days");
+    assert!(days.text().contains("was renamed"), "{}", days.text());
     for (statement, reason) in [
         ("ALTER DATABASE e RENAME TO f", "already exists"),
         ("ALTER DATABASE e RENAME TO \"a/b\"", "invalid name"),
@@ -103,6 +109,11 @@ fn nothing_is_overwritten_or_hidden_by_mistake() {
         ("ALTER MEASUREMENT n RENAME TO n", "already exists"),
         ("ALTER MEASUREMENT n RENAME TO \"\"", "invalid name"),
         ("ALTER MEASUREMENT m RENAME TO x", "measurement not found"),
+        ("ALTER MEASUREMENT more RENAME TO m", "named target"),
+        (
+            "SELECT v INTO e.autogen.:MEASUREMENT FROM f../.*/",
+            "was renamed",
+        ),
         ("SELECT v * 2 INTO m FROM n GROUP BY *", "was renamed"),
     ] {
         let error = client.refusal("e", statement);
@@ -162,6 +173,56 @@ fn continuous_queries_follow_in_all_databases() {
 }
 
 #[test]
+fn no_answer_ends_early_without_saying_so() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    // More than the buffers of a connection hold, so that the answers wait before they come to m.
+    let text = "x".repeat(200);
+    for part in 0..10 {
+        let times = part * 30_000..(part + 1) * 30_000;
+        let lines: Vec<String> = times.map(|time| format!("a v=\"{text}\" {time}")).collect();
+        client.write("d", &lines.join("\n"));
+    }
+    client.write("d", "m v=\"the end\" 1");
+    let begun = ["/query?db=d&q=SELECT+v+FROM+a,m", "/api/v1/export?db=d"].map(|path| {
+        let mut stream = TcpStream::connect(node.address()).unwrap();
+        write!(stream, "GET {path} HTTP/1.0\r\n\r\n").unwrap();
+        stream.read_exact(&mut [0; 1_000]).unwrap();
+        stream
+    });
+    client.run("ALTER MEASUREMENT m ON d RENAME TO n");
+    let [selected, exported] = begun.map(|stream| std::io::read_to_string(stream).unwrap());
+    assert!(selected.contains("was renamed") || selected.contains("the end"));
+    assert!(exported.contains("the end"));
+}
+
+#[test]
+fn subscribers_miss_no_write_after_a_rename() {
+    let sandboxes = [Sandbox::new(), Sandbox::new()];
+    let [node, subscriber] = sandboxes.each_ref().map(Sandbox::start);
+    subscriber
+        .client()
+        .run("CREATE DATABASE d; CREATE DATABASE e");
+    let client = node.client();
+    let url = subscriber.url();
+    client.run(&format!(
+        "CREATE DATABASE d; CREATE SUBSCRIPTION s ON d.autogen DESTINATIONS ALL '{url}'"
+    ));
+    let received = |database, query| subscriber.client().rows(database, query).pop();
+    wait::until("points are delivered", Duration::from_secs(30), || {
+        client.write("d", "m v=1 1");
+        received("d", "SELECT v FROM m")
+    });
+    client.run(RENAMES);
+    client.write("d", "m v=2 2");
+    wait::until("the point is delivered", Duration::from_secs(30), || {
+        received("e", "SELECT v FROM n")
+    });
+}
+
+#[test]
 fn backups_keep_the_new_names() {
     let sandbox = Sandbox::new();
     let node = renamed(&sandbox);
@@ -177,7 +238,7 @@ fn backups_keep_the_new_names() {
             "restore",
             "--from",
             &place,
-            "--db",
+            "--database",
             "e",
             "--as",
             name,

@@ -12,7 +12,7 @@ use hyper::{Method, StatusCode};
 use influxql::quote_ident;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use storage::backup::{self, Manifest, verify_copy};
-use storage::{DirectoryLock, Engine, EngineConfig, LOCK_FILE, Privilege};
+use storage::{DeclaredType, DirectoryLock, Engine, EngineConfig, LOCK_FILE, Privilege};
 use tempfile::TempDir;
 
 use super::backup::{key_of, names, read};
@@ -230,6 +230,14 @@ fn restore_database(restore: &Restore, database: &str, config: &Config) -> Resul
             None => super::import::execute(&mut session, &query.text)?,
             // The text of the query contains the old database name.
             Some(_) => warn(&format!("not restored: {}", query.text)),
+        }
+    }
+    for (stored, types) in &found.declared_types {
+        let measurement = found.measurement_names.current(stored);
+        for (field, DeclaredType(declared)) in types {
+            warn(&format!(
+                "field {field:?} of {measurement:?} was restored as queries return it, as {declared}, without its original values"
+            ));
         }
     }
     for grant in grants {

@@ -6,6 +6,8 @@ mod parquet;
 
 use std::fmt::Write;
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use influxql::quote_ident;
 use points::Table;
@@ -43,18 +45,25 @@ impl Asked {
     }
 }
 
+/// A table, and its name at the start of an export. A rename during the export does not affect it.
+type Exported = (Arc<TableName>, Arc<storage::Table>);
+
 /// The database, and its selected measurements by policy and name.
-fn tables(engine: &Engine, asked: &Asked) -> Result<(Database, Vec<TableName>), StorageError> {
+fn tables(engine: &Engine, asked: &Asked) -> Result<(Database, Vec<Exported>), StorageError> {
     let (database, mut tables) = engine.with_schema(|schema| {
         let database = schema.database(&asked.database)?.clone();
         let tables = schema.tables(Some(&asked.database)).into_iter();
-        let names: Vec<TableName> = tables
-            .map(|table| TableName::clone(&table.name()))
-            .collect();
-        Ok::<_, StorageError>((database, names))
+        let tables: Vec<Exported> = tables.map(|table| (table.name(), table)).collect();
+        Ok::<_, StorageError>((database, tables))
     })?;
-    tables.retain(|name| asked.wants(name));
-    tables.sort_by(|a, b| (&a.policy, &a.measurement).cmp(&(&b.policy, &b.measurement)));
+    tables.retain(|(name, _)| asked.wants(name));
+    // An empty answer would make a scheduled export delete its copy.
+    if let Some(name) = asked.measurement.as_ref().filter(|_| tables.is_empty())
+        && database.measurement_names.is_old(name)
+    {
+        return Err(StorageError::RenamedMeanwhile(name.clone()));
+    }
+    tables.sort_by(|(a, _), (b, _)| a.cmp(b));
     Ok((database, tables))
 }
 
@@ -75,12 +84,12 @@ pub fn write_lines(
     }
     let (mut lines, mut goes_on, mut skipped) = (Vec::new(), true, 0_u64);
     let mut policy = None;
-    for name in &tables {
+    for (name, exported) in &tables {
         if policy != Some(&name.policy) && !asked.lines_only {
             lines.extend_from_slice(context(name).as_bytes());
             policy = Some(&name.policy);
         }
-        engine.visit_points(name, asked.time, &mut |table: Table| {
+        engine.visit_points(exported, asked.time, &mut |table: Table| {
             for row in 0..table.rows() {
                 match table.write_row(row, &mut lines) {
                     Ok(()) => lines.push(b'\n'),

@@ -26,7 +26,7 @@ pub use worker::{Delivery, Settings};
 /// Lists the identities of the servers that have already delivered a write.
 pub const PASSED: &str = "x-hyperbytedb-passed";
 
-/// A database and a retention policy.
+/// A database and a retention policy. Queues go by the stored name of the database, so that a rename leaves them alone.
 pub type Target = (String, String);
 
 /// Accepts points for delivery. Cheap to clone.
@@ -69,7 +69,7 @@ impl Subscriber {
         let target = shared.engine.with_schema(|schema| {
             let database = schema.write_target(database, shared.engine.now_ns()).ok()?;
             Some((
-                database.name.clone(),
+                database.stored_name().to_string(),
                 database.policy(policy).ok()?.name.clone(),
             ))
         })?;

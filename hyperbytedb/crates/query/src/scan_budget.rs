@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::error::QueryError;
 use crate::scan_cost::ScanCost;
@@ -19,6 +19,8 @@ pub struct ScanBudget {
     too_much: AtomicBool,
     /// The nanoseconds that the statement waited for the client to read.
     waited_ns: AtomicU64,
+    /// The start of the statement.
+    began: Option<Instant>,
     sees_kept: bool,
     /// Counts for the client, too, if it wants to know.
     cost: Option<Arc<ScanCost>>,
@@ -30,8 +32,15 @@ impl ScanBudget {
     pub fn new(rows_max: Option<u64>) -> Self {
         Self {
             rows_max,
+            began: Some(Instant::now()),
             ..Self::default()
         }
+    }
+
+    /// The start of the statement, if known.
+    #[must_use]
+    pub fn began(&self) -> Option<Instant> {
+        self.began
     }
 
     /// Counts what is read for the client, too.
@@ -51,7 +60,7 @@ impl ScanBudget {
     pub fn of_kept() -> Self {
         Self {
             sees_kept: true,
-            ..Self::default()
+            ..Self::new(None)
         }
     }
 

@@ -40,6 +40,8 @@ pub enum StorageError {
     DatabaseExists(String),
     #[error("measurement {0:?} was renamed meanwhile: SHOW MEASUREMENTS lists the current names")]
     RenamedMeanwhile(String),
+    #[error("a continuous query that uses this name was changed meanwhile: try again")]
+    QueryChanged,
     #[error(
         "database {database:?} has had {limit} renames of measurements: copy this one with SELECT INTO"
     )]
@@ -152,6 +154,7 @@ impl StorageError {
             StorageError::InvalidPolicy(_) => Some("invalid_policy"),
             StorageError::DatabaseExists(_) => Some("database_exists"),
             StorageError::RenamedMeanwhile(_) => Some("renamed_meanwhile"),
+            StorageError::QueryChanged => Some("query_changed"),
             StorageError::TooManyRenames { .. } => Some("too_many_renames"),
             StorageError::Regex { .. } => Some("invalid_regex"),
             StorageError::WriteBufferFull { .. }

@@ -48,7 +48,7 @@ pub fn days(engine: &Engine, asked: &Asked) -> Result<ExportDays, StorageError> 
             (cutoff > i64::MIN).then(|| date(cutoff)),
         )
     });
-    let of_table = |name: storage::TableName| {
+    let of_table = |(name, _): super::Exported| {
         let days = engine.days(&name, asked.time).into_iter();
         days.map(move |day| ExportDay {
             policy: name.policy.clone(),

@@ -38,10 +38,10 @@ pub fn write_digests(
         text: Vec::new(),
         goes_on: true,
     };
-    for name in &tables {
+    for (name, exported) in &tables {
         let mut total = ValueDigest::default();
         let (mut series, mut fields) = (TagSet::default(), Fields::new());
-        engine.visit_points(name, asked.time, &mut |table| {
+        engine.visit_points(exported, asked.time, &mut |table| {
             visit_digests(&table, &mut |at, field, digest| {
                 total.add(digest);
                 if each == Each::Field {

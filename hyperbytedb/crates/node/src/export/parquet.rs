@@ -54,7 +54,7 @@ pub fn write_parquet(
     let columns = Columns::new(table.tag_keys(), table.fields(), unit);
     let mut writer: Option<ArrowWriter<Vec<u8>>> = None;
     let mut outcome = Ok(());
-    engine.visit_points(name, time, &mut |points| {
+    engine.visit_points(&table, time, &mut |points| {
         outcome = write_points(&columns, &mut writer, &points);
         let Some(writer) = writer.as_mut().filter(|_| outcome.is_ok()) else {
             return false;

@@ -66,6 +66,18 @@ impl Changes {
         }
     }
 
+    /// Waits until this node has all changes that the cluster has made. Blocks like [`Changes::make`].
+    ///
+    /// # Errors
+    /// When the cluster does not answer.
+    pub fn catch_up(&self) -> Result<(), FeedError> {
+        let Changes::Ordered(cluster) = self else {
+            return Ok(());
+        };
+        let runtime = tokio::runtime::Handle::current();
+        tokio::task::block_in_place(|| runtime.block_on(cluster.catch_up()))
+    }
+
     /// Looks up the objects that a change refers to. If one is missing, another node may have just created it, so this
     /// catches up with the cluster and looks again. Blocks like [`Changes::make`].
     ///
@@ -80,8 +92,7 @@ impl Changes {
             Changes::Ordered(cluster) => match cluster.engine.with_schema(&look) {
                 Ok(found) => Ok(found),
                 Err(_) => {
-                    let runtime = tokio::runtime::Handle::current();
-                    tokio::task::block_in_place(|| runtime.block_on(cluster.catch_up()))?;
+                    self.catch_up()?;
                     cluster.engine.with_schema(look)
                 }
             },

@@ -33,7 +33,7 @@ pub fn create(
         let mut create = create.clone();
         complete_names(&mut create.select, &database, None, schema)?;
         check_policies(&mut create.select, schema)?;
-        check_target(&create.select, schema, now)?;
+        check_target(&mut create.select, schema, now)?;
         // Not part of the query: who creates it anew from its text does not compute the past again.
         create.backfill = None;
         Ok(create)

@@ -1,5 +1,7 @@
 //! `ALTER MEASUREMENT`, which InfluxDB does not have.
 
+use std::time::Instant;
+
 use chrono::{DateTime, SecondsFormat};
 use influxql::ast::{AlterField, AlterMeasurement, MeasurementChange};
 use points::FieldType;
@@ -59,6 +61,7 @@ fn alter_field(
     let field_type = FieldType::named(type_name)
         .ok_or_else(|| QueryError::Invalid(format!("no field has the type {type_name}")))?;
     changes.check_whole()?;
+    let began = Instant::now();
     let tables = changes.look(|schema| {
         has_fields(schema, (database, measurement), std::slice::from_ref(name))?;
         Ok(schema.tables_of(database, measurement))
@@ -69,10 +72,13 @@ fn alter_field(
         ..context.clone()
     };
     let mut report = CastReport::default();
-    for table in tables {
+    for table in &tables {
         if let Some(view) = engine.read_view(&table.name(), (i64::MIN, i64::MAX))? {
             report.add(view, (name, field_type), || context.check())?;
         }
+    }
+    for table in &tables {
+        engine.with_schema(|schema| schema.check_name(&table.name(), began))?;
     }
     if !field.force && !report.examples.is_empty() {
         let examples: Vec<String> = report.examples.iter().map(describe).collect();

@@ -3,6 +3,7 @@
 use influxql::ast::{Measurement, MeasurementName, SelectStatement, Source};
 use influxql::quote_ident;
 use query::error::QueryError;
+use query::expression::compile_regex;
 use storage::Schema;
 
 /// Applies InfluxDB's rule for the names of databases and retention policies.
@@ -66,23 +67,47 @@ pub fn check_policies(select: &mut SelectStatement, schema: &Schema) -> Result<(
 /// # Errors
 /// When writes to the target are forwarded.
 pub fn check_target(
-    select: &SelectStatement,
+    select: &mut SelectStatement,
     schema: &Schema,
     now_ns: i64,
 ) -> Result<(), QueryError> {
-    if let Some(target) = &select.target
-        && let (Some(database), MeasurementName::Name(name)) = (&target.database, &target.name)
-        && let Some(new) = schema
-            .database(database)?
-            .measurement_names
-            .forwarded(name, now_ns)
-    {
-        return Err(QueryError::Invalid(format!(
-            "measurement {name:?} was renamed to {new:?}: write into that, or free the old name with DROP MEASUREMENT {}",
-            quote_ident(name)
-        )));
+    let Some(target) = select.target.clone() else {
+        return Ok(());
+    };
+    let names = &schema
+        .database(&target.database.unwrap_or_default())?
+        .measurement_names;
+    for old in names.renames().iter().map(|rename| &rename.from) {
+        if let Some(new) = names.forwarded(old, now_ns)
+            && match &target.name {
+                MeasurementName::Name(name) => name == old,
+                _ => reads(select, old, schema),
+            }
+        {
+            return Err(QueryError::Invalid(format!(
+                "measurement {old:?} was renamed to {new:?}: write into that, or free the old name with DROP MEASUREMENT {}",
+                quote_ident(old)
+            )));
+        }
     }
     Ok(())
+}
+
+/// Returns true if a fully qualified `SELECT` reads a measurement with a name, in any database.
+fn reads(select: &mut SelectStatement, name: &str, schema: &Schema) -> bool {
+    let mut found = false;
+    each_measurement(select, &mut |source| {
+        let database = source.database.as_deref().unwrap_or_default();
+        found |= !schema.tables_of(database, name).is_empty()
+            && match &source.name {
+                MeasurementName::Name(own) => own == name,
+                MeasurementName::Regex(pattern) => {
+                    compile_regex(pattern).is_ok_and(|own| own.is_match(name))
+                }
+                MeasurementName::BackReference => false,
+            };
+    });
+    found
 }
 
 /// The error for a statement that needs an existing measurement.

@@ -1,6 +1,6 @@
 //! `ALTER DATABASE` and `ALTER MEASUREMENT … RENAME TO`.
 
-use influxql::ast::{CreateContinuousQuery, MeasurementName, Statement};
+use influxql::ast::{CreateContinuousQuery, MeasurementName, SelectStatement, Statement};
 use influxql::parse_statement;
 use query::error::QueryError;
 use storage::{BackfillState, Change, MeasurementRename, NameChange, QueryEdit, Schema};
@@ -23,6 +23,7 @@ pub fn rename_database(
             *name = to.to_string();
         }
     };
+    changes.catch_up()?;
     let queries = changes.look(|schema| {
         schema.database(from)?;
         edit_queries(schema, |query| {
@@ -30,6 +31,7 @@ pub fn rename_database(
             each_measurement(&mut query.select, &mut |own| {
                 own.database.iter_mut().for_each(rename)
             });
+            Ok(())
         })
     })?;
     let (from, to) = (from.to_string(), to.to_string());
@@ -57,6 +59,7 @@ pub fn rename_measurement(
     }
     // A node that lacks points cannot tell whether the name is free.
     changes.check_whole()?;
+    changes.catch_up()?;
     let rename = changes.look(|schema| {
         let renames = schema.database(database)?.measurement_names.renames();
         check_measurement(schema, database, from)?;
@@ -66,12 +69,14 @@ pub fn rename_measurement(
             )));
         }
         let queries = edit_queries(schema, |query| {
+            check_back_reference(&mut query.select, database, from)?;
             each_measurement(&mut query.select, &mut |own| {
                 let has_name = matches!(&own.name, MeasurementName::Name(name) if name == from);
                 if has_name && own.database.as_deref() == Some(database) {
                     own.name = MeasurementName::Name(to.to_string());
                 }
             });
+Ok(())
         })?;
         let (from, to) = (from.to_string(), to.to_string());
         Ok(MeasurementRename {
@@ -92,10 +97,38 @@ fn check_measurement(schema: &Schema, database: &str, name: &str) -> Result<(), 
     }
 }
 
+/// Checks that a continuous query does not tie a measurement to one of the same name in another database. The rename
+/// would change what the query writes there, or cut it off from its target.
+fn check_back_reference(
+    select: &mut SelectStatement,
+    database: &str,
+    name: &str,
+) -> Result<(), QueryError> {
+    let target = select
+        .target
+        .as_ref()
+        .filter(|own| own.name == MeasurementName::BackReference);
+    let Some(target) = target.map(|own| own.database.clone()) else {
+        return Ok(());
+    };
+    let mut is_tied = false;
+    each_measurement(select, &mut |source| {
+        is_tied |= source.name == MeasurementName::Name(name.to_string())
+            && source.database != target
+            && [source.database.as_deref(), target.as_deref()].contains(&Some(database));
+    });
+    match is_tied {
+        true => Err(QueryError::Invalid(format!(
+            "a continuous query writes {name:?} into :MEASUREMENT of another database: create it with a named target first"
+        ))),
+        false => Ok(()),
+    }
+}
+
 /// The new texts of the continuous queries that `edit` changes, in all databases.
 fn edit_queries(
     schema: &Schema,
-    edit: impl Fn(&mut CreateContinuousQuery),
+    edit: impl Fn(&mut CreateContinuousQuery) -> Result<(), QueryError>,
 ) -> Result<Vec<QueryEdit>, QueryError> {
     let mut edits = Vec::new();
     for database in schema.databases.values() {
@@ -104,7 +137,7 @@ fn edit_queries(
                 continue;
             };
             let mut after = before.clone();
-            edit(&mut after);
+            edit(&mut after)?;
             if after == before {
                 continue;
             }

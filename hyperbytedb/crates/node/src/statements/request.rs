@@ -348,7 +348,7 @@ impl<'a> Execution<'a> {
                 let policy = context.policy.as_deref();
                 self.service.engine.with_schema(|schema| {
                     complete_names(&mut select, &context.database, policy, schema)?;
-                    check_target(&select, schema, context.now_ns)
+                    check_target(&mut select, schema, context.now_ns)
                 })?;
                 Ok(Cow::Owned(Statement::Select(select)))
             }

@@ -36,7 +36,7 @@ pub struct Settings {
     pub authorities: Option<PathBuf>,
 }
 
-/// A subscription and its database.
+/// A subscription and the stored name of its database.
 type Key = (String, Subscription);
 
 /// The worker that delivers points to all subscriptions.
@@ -118,7 +118,7 @@ impl Worker for Delivery {
             let databases = schema.databases.values();
             let all = databases.flat_map(|database| {
                 let subscriptions = database.subscriptions.iter().cloned();
-                subscriptions.map(|one| (database.name.clone(), one))
+                subscriptions.map(|one| (database.stored_name().to_string(), one))
             });
             all.collect()
         });
@@ -165,7 +165,12 @@ async fn deliver(
         let points = messages.iter().map(|message| message.points).sum();
         let passed = messages[0].passed.clone();
         let destination = &mut destinations[at];
-        match destination.send(&target, joined(&messages), &passed).await {
+        let database = shared.engine.with_schema(|schema| {
+            let database = schema.stored_database(&target.0);
+            database.map_or(&target.0, |own| &own.name).clone()
+        });
+        let named = (database, target.1.clone());
+        match destination.send(&named, joined(&messages), &passed).await {
             Ok(()) => {
                 counters.points_written.add(points);
                 pause = RETRY_MIN;

@@ -72,8 +72,8 @@ fn comparison(op: BinaryOp, lhs: &Expr, rhs: &Expr) -> Option<SeriesFilter> {
 /// to be filtered after that. `None` if the measurement does not exist.
 ///
 /// # Errors
-/// When the database or the policy does not exist, or there are too many series and files for a request that runs
-/// inline.
+/// When the database or the policy does not exist, the measurement was renamed during the statement, or there are too
+/// many series and files for a request that runs inline.
 pub fn open(
     engine: &Engine,
     scan: &Scan,
@@ -84,6 +84,9 @@ pub fn open(
         true => engine.read_view_of_kept(&scan.table, time)?,
         false => engine.read_view(&scan.table, time)?,
     };
+    if let Some(began) = budget.began() {
+        engine.with_schema(|schema| schema.check_name(&scan.table, began))?;
+    }
     if let Some(view) = &view {
         if view.is_far() {
             // Other requests must not wait for remote files, so an inline request fails here.

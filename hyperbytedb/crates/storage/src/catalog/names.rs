@@ -74,6 +74,12 @@ impl MeasurementNames {
         self.0.current.iter()
     }
 
+    /// Returns true if a measurement was renamed from a name, and none to it since.
+    #[must_use]
+    pub fn is_old(&self, name: &str) -> bool {
+        self.0.old.contains_key(name)
+    }
+
     /// The measurement that takes the writes to an old name.
     #[must_use]
     pub fn forwarded(&self, name: &str, now_ns: i64) -> Option<&str> {

@@ -37,7 +37,7 @@ pub(crate) fn rename_database(
                 database.old_names.insert(from.clone(), until);
             }
         }
-    });
+    })?;
     let mut changes = CatalogTransaction::default();
     changes.remove_database_name(from);
     databases.iter().for_each(|own| changes.database(own));
@@ -108,7 +108,7 @@ pub(crate) fn rename_measurement(
                 forward_until_ns: forward_until(name, version.time_ns()).unwrap_or(0),
             });
         }
-    });
+    })?;
     drop(schema);
     let mut changes = CatalogTransaction::default();
     databases.iter().for_each(|own| changes.database(own));
@@ -126,7 +126,24 @@ fn forward_until(name: &NameChange, now_ns: i64) -> Option<i64> {
 }
 
 /// The records that `edit` or the new texts of continuous queries change.
-fn edited(schema: &Schema, name: &NameChange, edit: impl Fn(&mut Database)) -> Vec<Database> {
+fn edited(
+    schema: &Schema,
+    name: &NameChange,
+    edit: impl Fn(&mut Database),
+) -> Result<Vec<Database>> {
+    let queries = || {
+        schema
+            .databases
+            .values()
+            .flat_map(|own| &own.continuous_queries)
+    };
+    if !name
+        .queries
+        .iter()
+        .all(|text| queries().any(|query| query.text == text.old))
+    {
+        return Err(StorageError::QueryChanged);
+    }
     let changed = schema.databases.values().filter_map(|before| {
         let mut database = before.clone();
         edit(&mut database);
@@ -137,5 +154,5 @@ fn edited(schema: &Schema, name: &NameChange, edit: impl Fn(&mut Database)) -> V
         }
         (database != *before).then_some(database)
     });
-    changed.collect()
+    Ok(changed.collect())
 }

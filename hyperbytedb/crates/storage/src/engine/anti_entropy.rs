@@ -17,6 +17,7 @@ use crate::engine::recovery::random_id;
 use crate::error::{Result, StorageError};
 use crate::quarantine;
 use crate::state::EngineState;
+use crate::table::Table;
 use crate::wal::{Gap, LogPosition, decode_entry};
 use crate::worker::apart;
 use crate::write::admit::admit_rows;
@@ -102,20 +103,21 @@ impl Engine {
     /// When a file is missing or damaged.
     pub fn visit_points(
         &self,
-        name: &TableName,
+        table: &Table,
         time: (i64, i64),
         hand_on: &mut dyn FnMut(points::Table) -> bool,
     ) -> Result<()> {
-        let table = self.state.schema.read().table(name).cloned();
-        let policy = table
-            .as_ref()
-            .and_then(|table| self.state.policy_of(&table.stored));
-        let (Some(table), Some(policy)) = (table, policy) else {
+        let Some(policy) = self.state.policy_of(&table.stored) else {
             return Ok(());
         };
         let cutoff = policy.cutoff(self.state.clock.now_ns());
-        let compared = Compared::new(&table, &self.state);
-        visit_points(&compared, name, (time.0.max(cutoff), time.1), hand_on)
+        let compared = Compared::new(table, &self.state);
+        visit_points(
+            &compared,
+            &table.name(),
+            (time.0.max(cutoff), time.1),
+            hand_on,
+        )
     }
 
     fn compare<T: Send + Default>(

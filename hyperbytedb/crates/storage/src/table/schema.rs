@@ -5,12 +5,16 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use crate::catalog::database::Database;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate, TableName, User};
 use crate::error::{Result, StorageError};
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
+
+/// How long the time of a rename is remembered: longer than a statement runs.
+const RENAMES_KEPT: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// All databases and tables, behind the engine's lock.
 #[derive(Default)]
@@ -24,6 +28,8 @@ pub struct Schema {
     tables: HashMap<String, BTreeMap<String, BTreeMap<String, Arc<Table>>>>,
     /// By the stored name of the database.
     tombstones: HashMap<String, Vec<Arc<DatabaseTombstone>>>,
+    /// When a table last took a name or gave it up.
+    renamed_at: HashMap<Arc<TableName>, Instant>,
 }
 
 impl Schema {
@@ -58,6 +64,20 @@ impl Schema {
         })
     }
 
+    /// Checks that a name has meant the same table since some moment. A statement that looks a name up several times
+    /// would otherwise take a rename for the end of the points.
+    ///
+    /// # Errors
+    /// When a table has taken the name or given it up since.
+    pub fn check_name(&self, name: &TableName, since: Instant) -> Result<()> {
+        match self.renamed_at.get(name) {
+            Some(at) if *at > since => {
+                Err(StorageError::RenamedMeanwhile(name.measurement.clone()))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Adds or replaces the record of a database.
     pub(crate) fn set_database(&mut self, database: Database) {
         let was_altered = self
@@ -65,9 +85,18 @@ impl Schema {
             .get(&database.name)
             .is_none_or(Database::is_altered);
         if was_altered || database.is_altered() {
+            let mut renamed = Vec::new();
             for table in self.stored_tables(database.stored_name()) {
+                let before = table.name();
                 table.follow(&database);
+                if table.name() != before {
+                    renamed.extend([before, table.name()]);
+                }
             }
+            let now = Instant::now();
+            self.renamed_at.retain(|_, at| now - *at < RENAMES_KEPT);
+            self.renamed_at
+                .extend(renamed.into_iter().map(|name| (name, now)));
         }
         self.databases.insert(database.name.clone(), database);
     }
