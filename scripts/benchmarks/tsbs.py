@@ -15,7 +15,7 @@ from .servers import AS_LOADED, Client, Influxd, Node, VictoriaMetrics, load
 HOURS = 24
 # Of each kind in a round, with other hosts and times; fewer where a peer takes most of a second for one.
 QUERIES = 100
-HEAVY_QUERIES = 5
+HEAVY_QUERIES = 7
 HEAVY = ("double-groupby", "high-cpu-all", "groupby-orderby-limit")
 METRICS = [f"usage_{field}" for field in generate.FIELDS]
 

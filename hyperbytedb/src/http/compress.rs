@@ -11,16 +11,16 @@ use hyper::header::{ACCEPT_ENCODING, CONTENT_ENCODING, HeaderMap, HeaderValue, V
 
 use super::{Answer, AnswerBody};
 
-/// The sizes of bodies that are compressed at once. Smaller ones fit into one packet anyway, larger ones would keep a
-/// thread from its other requests.
+/// The sizes of bodies that are compressed at once. Larger ones would keep a thread from its other requests.
 const BYTES: RangeInclusive<usize> = COMPRESSED_BYTES_MIN as usize..=256 << 10;
 
 /// The level of compression. Higher ones take up to three times as long and save a tenth of the bytes; the lowest one
 /// leaves up to twice as many.
 pub const COMPRESSION_LEVEL: u8 = 2;
 
-/// The size from which on bodies are compressed.
-pub const COMPRESSED_BYTES_MIN: u16 = 1_400;
+/// The size from which on bodies are compressed. Smaller ones are three packets at most, which take less time to
+/// send than to compress.
+pub const COMPRESSED_BYTES_MIN: u16 = 4_096;
 
 /// Compresses a result if the client accepts gzip. InfluxDB never compresses errors.
 #[must_use]

@@ -1,5 +1,7 @@
 //! Formats times.
 
+use std::cell::Cell;
+
 use chrono_tz::Tz;
 use points::calendar::date_of_day;
 
@@ -22,21 +24,36 @@ fn two(value: u64) -> [u8; 2] {
     digits(value)
 }
 
+thread_local! {
+    /// The day that was formatted last, and its date. Consecutive rows nearly always have the same.
+    static LAST_DATE: Cell<(i64, [u8; 10])> = const { Cell::new((0, *b"1970-01-01")) };
+}
+
+/// The date of a number of days since 1970.
+fn date(days: i64) -> [u8; 10] {
+    let (last, text) = LAST_DATE.get();
+    if last == days {
+        return text;
+    }
+    let (year, month, day) = date_of_day(days);
+    let [y0, y1, y2, y3] = digits(year.unsigned_abs());
+    let [[m0, m1], [d0, d1]] = [two(month), two(day)];
+    let text = [y0, y1, y2, y3, b'-', m0, m1, b'-', d0, d1];
+    LAST_DATE.set((days, text));
+    text
+}
+
 /// Appends a time in RFC 3339, with as many decimals as necessary, in UTC or with the offset of a zone.
 pub(super) fn rfc3339(time: i64, timezone: Option<Tz>, out: &mut Vec<u8>) {
     let offset = timezone.map_or(0, |zone| zone_offset(zone, time)) / NANOS;
     let local = time.div_euclid(NANOS) + offset;
     let nanos = time.rem_euclid(NANOS).unsigned_abs();
-    let (year, month, day) = date_of_day(local.div_euclid(86_400));
+    out.extend_from_slice(&date(local.div_euclid(86_400)));
     let second_of_day = local.rem_euclid(86_400).unsigned_abs();
-    let [y0, y1, y2, y3] = digits(year.unsigned_abs());
-    let [[m0, m1], [d0, d1]] = [two(month), two(day)];
     let [h0, h1] = two(second_of_day / 3600);
     let [i0, i1] = two(second_of_day / 60 % 60);
     let [s0, s1] = two(second_of_day % 60);
-    out.extend_from_slice(&[
-        y0, y1, y2, y3, b'-', m0, m1, b'-', d0, d1, b'T', h0, h1, b':', i0, i1, b':', s0, s1,
-    ]);
+    out.extend_from_slice(&[b'T', h0, h1, b':', i0, i1, b':', s0, s1]);
     if nanos > 0 {
         out.push(b'.');
         out.extend_from_slice(&digits::<9>(nanos));

@@ -255,7 +255,13 @@ impl Intervals {
         for part in parts {
             let from = rows.start.max(part.first_row);
             let to = rows.end.min(part.end_row());
-            out.extend((from..to).map(|row| part.time_of(row)));
+            // Additions on local values are vectorized; multiplications of 64 bits are not.
+            let (mut next, step) = (part.time_of(from), part.step);
+            out.extend((0..(to - from) as usize).map(move |_| {
+                let time = next;
+                next = next.wrapping_add(step);
+                time
+            }));
         }
         !parts.is_empty()
     }

@@ -1,15 +1,18 @@
 //! Spares readers the merge of sources that overlap in time but have no point in common. That is the usual case: clients
 //! write side by side, so each flush ends with some times that the next one begins with.
 
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
 use crate::error::{Result, StorageError};
 use crate::long_work;
+use crate::parquet::read::Reading;
 use crate::read::view::ReadView;
-use crate::rows::Rows;
 use crate::series::SeriesId;
 use crate::table::overlaps::{Overlap, SourceId};
 
 /// The maximum number of rows that one reader examines; it cannot be cancelled meanwhile.
-const EXAMINED_ROWS_MAX: u64 = 8_000_000;
+const EXAMINED_ROWS_MAX: u64 = 32_000_000;
 
 impl ReadView {
     /// Removes the windows in which an earlier reader has found no point twice.
@@ -64,7 +67,26 @@ impl ReadView {
     fn has_duplicates(&self, time: (i64, i64)) -> Result<bool> {
         for slice in self.slices_of(&[time]) {
             long_work::yield_if_due();
-            if have_common_point(&self.read_slice(slice, &[])?) {
+            let files = self.read_files(slice, &[], Reading::Values)?;
+            let mut stretches: Vec<(SeriesId, &[i64])> = Vec::new();
+            for rows in &files {
+                stretches.extend(
+                    rows.by_series()
+                        .map(|(series, range)| (series, &rows.times[range])),
+                );
+            }
+            for run in self.runs_within(slice) {
+                for of in run.series_rows(None) {
+                    of.within(&run.rows, &[slice], &mut |range| {
+                        stretches.push((of.series, &run.rows.times[range]))
+                    });
+                }
+            }
+            stretches.sort_by_key(|(series, _)| *series);
+            let mut by_series = stretches.chunk_by(|a, b| a.0 == b.0);
+            if by_series
+                .any(|own| own.len() > 1 && have_common_time(own.iter().map(|(_, times)| *times)))
+            {
                 return Ok(true);
             }
         }
@@ -72,24 +94,39 @@ impl ReadView {
     }
 }
 
-fn have_common_point(sources: &[impl AsRef<Rows>]) -> bool {
-    let mut stretches: Vec<(SeriesId, &[i64])> = Vec::new();
-    for rows in sources.iter().map(AsRef::as_ref) {
-        stretches.extend(
-            rows.by_series()
-                .map(|(series, range)| (series, &rows.times[range])),
-        );
+/// Returns true if two lists of rising times share one. Sources take turns in long stretches, which are skipped whole.
+fn have_common_time<'a>(lists: impl Iterator<Item = &'a [i64]>) -> bool {
+    // Slices are ordered by their first time.
+    let mut lists: BinaryHeap<Reverse<&[i64]>> = lists.map(Reverse).collect();
+    while let Some(Reverse(earliest)) = lists.pop() {
+        let Some(Reverse([next, ..])) = lists.peek() else {
+            continue;
+        };
+        match earliest.binary_search(next) {
+            Ok(_) => return true,
+            Err(later) if later < earliest.len() => lists.push(Reverse(&earliest[later..])),
+            Err(_) => {}
+        }
     }
-    stretches.sort_by_key(|(series, _)| *series);
-    let mut times: Vec<i64> = Vec::new();
-    let mut shared = stretches
-        .chunk_by(|a, b| a.0 == b.0)
-        .filter(|of_series| of_series.len() > 1);
-    shared.any(|of_series| {
-        times.clear();
-        times.extend(of_series.iter().flat_map(|(_, own)| *own));
-        // The stable sort takes advantage of the sorted stretches.
-        times.sort();
-        times.windows(2).any(|pair| pair[0] == pair[1])
-    })
+    false
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use proptest::collection::{btree_set, vec};
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn a_common_time_is_found_exactly_if_there_is_one(sets in vec(btree_set(0..80_i64, 0..8), 0..6)) {
+            let lists: Vec<Vec<i64>> = sets.into_iter().map(Vec::from_iter).collect();
+            let distinct: BTreeSet<i64> = lists.concat().into_iter().collect();
+            let found = have_common_time(lists.iter().map(Vec::as_slice));
+            prop_assert_eq!(found, distinct.len() < lists.concat().len());
+        }
+    }
 }

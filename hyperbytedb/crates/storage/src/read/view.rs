@@ -191,8 +191,15 @@ impl ReadView {
     /// When a file is missing or damaged.
     pub fn merge_slice(&self, slice: (i64, i64), columns: &[ColumnId]) -> Result<Rows> {
         let columns = &self.retyped.sources_of(columns);
-        let sources = self.read_slice(slice, columns)?;
-        let sources: Vec<&Rows> = sources.iter().map(AsRef::as_ref).collect();
+        let mut owned = self.read_files(slice, columns, Reading::Versions)?;
+        let mut whole: Vec<&Rows> = Vec::new();
+        for run in self.runs_within(slice) {
+            match self.part_of_run(run, slice, columns) {
+                Some(part) => owned.push(part),
+                None => whole.push(&run.rows),
+            }
+        }
+        let sources: Vec<&Rows> = owned.iter().chain(whole).collect();
         let options = MergeOptions {
             ranks: None,
             columns: Some(columns),
@@ -202,32 +209,20 @@ impl ReadView {
         Ok(self.retyped.cast(merge(&sources, &options)))
     }
 
-    /// The rows of each source within a slice, with some stored columns.
-    pub(crate) fn read_slice(
+    /// The rows of each file within a slice, with some stored columns.
+    pub(crate) fn read_files(
         &self,
         slice: (i64, i64),
         columns: &[ColumnId],
-    ) -> Result<Vec<Arc<Rows>>> {
-        let mut sources = Vec::new();
-        for file in self.files_within(slice) {
+        reading: Reading,
+    ) -> Result<Vec<Rows>> {
+        let read = self.files_within(slice).map(|file| {
             let wanted = self.in_file(file, columns);
             let (footer, chosen) = self.rows_in_file(file, slice)?;
-            let reading = if wanted.is_empty() {
-                Reading::Values
-            } else {
-                Reading::Versions
-            };
-            sources.push(
-                self.data
-                    .read(file, &footer, &wanted, (&chosen, slice), reading)?
-                    .into(),
-            );
-        }
-        for run in self.runs_within(slice) {
-            let part = self.part_of_run(run, slice, columns);
-            sources.push(part.map_or_else(|| run.rows.clone(), Arc::new));
-        }
-        Ok(sources)
+            self.data
+                .read(file, &footer, &wanted, (&chosen, slice), reading)
+        });
+        read.collect()
     }
 
     pub(crate) fn files_within(
