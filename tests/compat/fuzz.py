@@ -112,14 +112,14 @@ def altered(node, lines):
         changes = [*(f"ALTER FIELD {field} TYPE {kind}" for field, kind in fields.items()), "DROP FIELD junk", f"RENAME TO {name}"]
         for change in changes:
             statement(node.url, f"ALTER MEASUREMENT old_{name} ON fuzzdb_a {change}")
-    later = [b"old_" + line if line.split(b",")[0].decode() in types else line for line in lines[half:]]
+    later = [b"old_" + line if re.split("[, ]", line.decode())[0] in types else line for line in lines[half:]]
     post(node.url + "/write?db=before", b"\n".join(later))
     return node
 
 
 def disguised(line, types):
     """The line with another name, texts for values, and a further field; notes the real types by measurement."""
-    plain = re.fullmatch(r"(\w+)(,\S*) (.*) (-?\d+)", line, re.ASCII)
+    plain = re.fullmatch(r"(\w+)(,\S*|) (.*) (-?\d+)", line, re.ASCII)
     if not plain:
         return line
     name, tags, fields, time_ns = plain.groups()

@@ -236,7 +236,8 @@ fn restore_database(restore: &Restore, database: &str, config: &Config) -> Resul
         let measurement = found.measurement_names.current(stored);
         for (field, DeclaredType(declared)) in types {
             warn(&format!(
-                "field {field:?} of {measurement:?} was restored as queries return it, as {declared}, without its original values"
+                "field {field:?} of {measurement:?} was restored as queries return it, as {declared}, without \
+                 its original values"
             ));
         }
     }

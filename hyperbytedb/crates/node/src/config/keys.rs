@@ -257,7 +257,7 @@ section! {
         /// Store integers such as `42i` as floats in fields with floats. Otherwise such points are rejected, as in
         /// InfluxDB.
         pub widen_integers: bool = false,
-        /// How long writes to the old name of a renamed database or measurement go to the new one. The value at the
+        /// Seconds for which writes to the old name of a database or measurement go to the new one. The value at the
         /// time of the rename counts. The default is 30 days.
         pub rename_forwarding_secs: u64 = 2_592_000,
     }

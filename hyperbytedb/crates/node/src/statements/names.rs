@@ -85,7 +85,8 @@ pub fn check_target(
             }
         {
             return Err(QueryError::Invalid(format!(
-                "measurement {old:?} was renamed to {new:?}: write into that, or free the old name with DROP MEASUREMENT {}",
+                "measurement {old:?} was renamed to {new:?}: write into that, or free the old name with \
+                 DROP MEASUREMENT {}",
                 quote_ident(old)
             )));
         }

@@ -119,7 +119,8 @@ fn check_back_reference(
     });
     match is_tied {
         true => Err(QueryError::Invalid(format!(
-            "a continuous query writes {name:?} into :MEASUREMENT of another database: create it with a named target first"
+            "a continuous query writes {name:?} into :MEASUREMENT of another database: create it with a named \
+             target first"
         ))),
         false => Ok(()),
     }
@@ -148,7 +149,9 @@ fn edit_queries(
                 .filter(|own| own.query == query.name);
             if backfills.any(|own| own.progress.state == BackfillState::Running) {
                 return Err(QueryError::Invalid(
-                    "a running backfill uses this name: wait for it (SHOW BACKFILLS) or cancel it (KILL BACKFILL)".to_string(),
+                    "a running backfill uses this name: wait for it (SHOW BACKFILLS) or cancel it \
+                     (KILL BACKFILL)"
+                        .to_string(),
                 ));
             }
             edits.push(QueryEdit {

@@ -1,5 +1,5 @@
-//! Spares readers the merge of sources that overlap in time but have no point in common. That is the usual case: clients
-//! write side by side, so each flush ends with some times that the next one begins with.
+//! Spares readers the merge of sources that overlap in time but have no point in common. That is the usual case:
+//! clients write side by side, so each flush ends with some times that the next one begins with.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
