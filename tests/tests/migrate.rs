@@ -12,7 +12,7 @@ const DAY: i64 = 86_400_000_000_000;
 /// In the past, so that no policy removes it, and before the time that most clocks know.
 const START: i64 = 1_499_990_400_000_000_000;
 
-/// What an InfluxDB gets: all types, names with every escape, overwritten and deleted points, and a field whose type
+/// The points for an InfluxDB: all types, names with every escape, overwritten and deleted points, and a field whose type
 /// changes between shards.
 fn fill(old: &Client) {
     old.run("CREATE DATABASE home WITH DURATION INF SHARD DURATION 1d NAME \"for ever\"");
@@ -65,7 +65,7 @@ fn fill(old: &Client) {
     old.write("it's; \"odd\"", "m v=1 1\n");
 }
 
-/// What queries can see of points.
+/// Statements that show points.
 const POINTS: [&str; 8] = [
     "SELECT * FROM home.\"for ever\".m GROUP BY *",
     "SELECT * FROM home.\"for ever\".\"odd na,me\" GROUP BY *",
@@ -76,7 +76,7 @@ const POINTS: [&str; 8] = [
     "SHOW SERIES ON home",
     "SHOW FIELD KEYS ON home",
 ];
-/// What they can see of users.
+/// Statements that show users.
 const USERS: [&str; 2] = ["SHOW GRANTS FOR reader", "SHOW USERS"];
 
 fn answers(server: &Client, statements: &[&str]) -> Vec<Value> {
@@ -184,7 +184,7 @@ fn everything_comes_along_from_files_backups_and_a_running_server() {
         assert_equal(&POINTS, &points, &now);
         assert_equal(&USERS, &users, &answers(new.node.client(), &USERS));
     }
-    // What a running server gave is what its files hold.
+    // The points of the running server equal those in its files.
     let said = live.migrate("verify", path(files.path()));
     assert_eq!(said.status, Some(0), "{}", said.text);
 }

@@ -27,7 +27,7 @@ END
     old /query --data-urlencode 'q=CREATE DATABASE telegraf; CREATE USER anna WITH PASSWORD '\"'secret'\"'' >/dev/null
     old /query --data-urlencode 'q=CREATE CONTINUOUS QUERY c ON telegraf BEGIN SELECT max(v) INTO n FROM m GROUP BY time(1d) END' >/dev/null
     seq 100 | sed 's/.*/m v=& &/' | old '/write?db=telegraf' --data-binary @-";
-/// What must be there at the end.
+/// The expected state at the end.
 const ASK: &str = "
     hyperbytedb query --db telegraf 'SELECT count(v) FROM m' | tail -1
     hyperbytedb query 'SHOW USERS; SHOW CONTINUOUS QUERIES'";

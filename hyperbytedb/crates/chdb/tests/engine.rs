@@ -113,7 +113,7 @@ fn files_by_their_names(pool: &Pool, directory: &Path) {
             "INSERT INTO FUNCTION file('{root}/{name}.parquet', Parquet) \
              SELECT toDateTime64({seconds}, 9, 'UTC') AS time, {seconds} AS v, 1 AS only_{seconds}"
         );
-        // What it writes has no answer, which is an error to who waits for one.
+        // A write returns no result, which is an error for a caller that expects one.
         let _written = run(pool, &write, false);
     }
     let sum = |files: &str| {

@@ -136,14 +136,14 @@ fn encoding(name: &str) -> Result<&'static Encoding, String> {
     })
 }
 
-/// What was recognized in a file.
+/// The detected format of a file.
 struct Found<'a> {
     pieces: &'a mut dyn Pieces,
     /// The length of the file in bytes, if known.
     length: Option<u64>,
     /// The unit of times.
     precision: &'a str,
-    /// What the user should know about the columns.
+    /// Notes on the columns for the user.
     notes: Vec<String>,
 }
 

@@ -59,7 +59,7 @@ enum What {
     Finish(finish::Finish),
 }
 
-/// What is brought, and to where.
+/// The source and the target of a migration.
 #[derive(Debug, Clone, Args)]
 pub struct Task {
     #[command(flatten)]

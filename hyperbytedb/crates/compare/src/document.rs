@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::request::Reply;
 
-/// What a reply contains.
+/// The contents of a reply.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Document {
     Empty,

@@ -133,7 +133,7 @@ impl Stage {
     }
 }
 
-/// What is examined.
+/// The scope of an examination.
 #[derive(Debug, Clone)]
 pub struct Options {
     /// All but `_internal` if empty.
@@ -204,6 +204,6 @@ struct Examination<'a> {
     schema: Schema,
     clocks_agree: bool,
     findings: Vec<Finding>,
-    /// What was left out, and why.
+    /// Skipped checks, with the reasons.
     notes: Vec<String>,
 }

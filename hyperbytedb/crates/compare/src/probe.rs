@@ -1,4 +1,4 @@
-//! What clients ask, from the tables in `probes/`.
+//! The requests of clients, from the tables in `probes/`.
 //!
 //! A probe is a request with names in braces, which are filled from the schema of the server that is examined:
 //! `{db}`, `{policy}`, `{measurement}`, `{field}`, `{tag}`, `{value}` (of the tag), `{pattern}` and `{name_pattern}`
@@ -81,7 +81,7 @@ pub struct Probe {
     path: String,
     #[serde(default)]
     headers: BTreeMap<String, String>,
-    /// What `{each}` stands for, one after another.
+    /// The values of `{each}`, one after another.
     #[serde(default)]
     pub each: Vec<String>,
     /// The parameter `q`, in the URL unless `form` is set.
@@ -97,15 +97,15 @@ pub struct Probe {
     gzip: bool,
     #[serde(default)]
     pub expect: Expectation,
-    /// What it means if the answers differ.
+    /// The consequence if the answers differ.
     #[serde(default)]
     pub meaning: String,
-    /// What to do then.
+    /// The advice for that case.
     #[serde(default)]
     pub advice: String,
 }
 
-/// What a probe needs from the servers.
+/// A probe's requirements of the servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Needs {
@@ -118,7 +118,7 @@ pub enum Needs {
     Clock,
 }
 
-/// What a client needs of an answer, when there is no other server to compare with.
+/// A client's requirements of an answer, when there is no other server to compare with.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Expectation {
@@ -128,7 +128,7 @@ pub struct Expectation {
     body: Vec<String>,
 }
 
-/// What the names in braces stand for.
+/// The values of the placeholders in braces.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Names {
     pub db: String,

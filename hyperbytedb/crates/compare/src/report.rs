@@ -1,4 +1,4 @@
-//! What an examination found, for people and as JSON.
+//! The findings of an examination, for people and as JSON.
 
 use std::fmt::Write;
 
@@ -47,7 +47,7 @@ pub struct Report {
     pub total: Counts,
     pub stages: Vec<(Stage, Counts)>,
     pub findings: Vec<Finding>,
-    /// What was left out, and why.
+    /// Skipped checks, with the reasons.
     pub notes: Vec<String>,
     /// False if the user stopped the examination.
     pub is_complete: bool,

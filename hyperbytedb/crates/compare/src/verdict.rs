@@ -20,7 +20,7 @@ mod tests;
 /// The number of differences that are kept of one answer.
 const DIFFERENCES_MAX: usize = 20;
 
-/// What comparing two replies came to.
+/// The result of comparing two replies.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "snake_case", tag = "verdict", content = "details")]
 pub enum Verdict {

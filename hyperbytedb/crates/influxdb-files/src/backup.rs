@@ -1,4 +1,4 @@
-//! What `influxd backup` writes: an archive for each shard, and the schema.
+//! The output of `influxd backup`: an archive for each shard, and the schema.
 
 mod legacy;
 mod portable;

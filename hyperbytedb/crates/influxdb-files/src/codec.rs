@@ -24,7 +24,7 @@ fn split(bytes: &[u8]) -> Result<(u8, &[u8]), Reason> {
     Ok((*first, rest))
 }
 
-/// What follows the first byte of floats, booleans and strings, which have one encoding each.
+/// The data after the first byte of floats, booleans and strings, which have one encoding each.
 fn only_encoding(bytes: &[u8]) -> Result<&[u8], Reason> {
     match split(bytes)? {
         (first, rest) if first >> 4 == 1 => Ok(rest),

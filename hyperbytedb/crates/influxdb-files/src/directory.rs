@@ -132,7 +132,7 @@ pub(crate) fn open(data: &Path, wal: &Path) -> Result<Files, Error> {
     Ok(Files::new(files, log.finish(), wal.to_path_buf(), damages))
 }
 
-/// What was deleted from a TSM file.
+/// The tombstones of a TSM file.
 fn read_tombstones(
     files: &[Entry],
     tsm: &Path,

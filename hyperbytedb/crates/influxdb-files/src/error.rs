@@ -1,4 +1,4 @@
-//! What is wrong with files: errors that end the reading, and damage that leaves the rest readable.
+//! Problems with files: errors that end the reading, and damage that leaves the rest readable.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -89,7 +89,7 @@ impl Damage {
     }
 }
 
-/// What is wrong with a part of a file.
+/// A defect in a part of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum Reason {
     #[error("the checksum is wrong")]

@@ -17,7 +17,7 @@ pub(crate) struct Files {
     log: Log,
     /// The directory of the log.
     wal: PathBuf,
-    /// What was found and not told yet.
+    /// Findings that are not reported yet.
     pub damages: VecDeque<Damage>,
     /// Reused for blocks that are decompressed.
     buffer: Vec<u8>,

@@ -7,13 +7,13 @@ use thiserror::Error;
 
 use crate::{Error, Schema, Shard, Source, backup, directory, schema};
 
-/// What is in the directories of an InfluxDB, or in a backup.
+/// The contents of an InfluxDB's directories, or of a backup.
 #[derive(Debug, Clone)]
 pub struct History {
     pub schema: Schema,
     /// Shards with points, in the order of `meta.db`: by database, policy and time.
     pub shards: Vec<Shard>,
-    /// What was found and is not in `shards`.
+    /// Everything found that is not in `shards`.
     pub unread: Vec<Unread>,
 }
 

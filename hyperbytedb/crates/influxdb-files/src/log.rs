@@ -9,7 +9,7 @@ use crate::block::Points;
 use crate::codec::string;
 use crate::{Damage, FieldType, Values};
 
-/// What one part of a key's values may have: values, and bytes of text.
+/// The limits of one part of a key's values: values, and bytes of text.
 const PART: usize = 1000;
 const PART_TEXT: usize = 1 << 20;
 

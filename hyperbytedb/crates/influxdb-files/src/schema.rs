@@ -1,4 +1,4 @@
-//! What `meta.db` says: databases, retention policies, users, and where shards belong.
+//! The contents of `meta.db`: databases, retention policies, users, and where shards belong.
 
 pub(crate) mod protobuf;
 
@@ -55,7 +55,7 @@ pub struct User {
     /// The bcrypt hash of the password.
     pub hash: String,
     pub is_admin: bool,
-    /// What the user may do, by the name of the database.
+    /// The user's privileges, by the name of the database.
     pub privileges: Vec<(String, Privilege)>,
 }
 

@@ -38,7 +38,7 @@ impl SeriesKey {
     }
 }
 
-/// What stands before and behind the first `end` that is not escaped.
+/// The parts before and after the first `end` that is not escaped.
 fn split(text: &str, end: u8) -> (&str, &str) {
     let bytes = text.as_bytes();
     let is_end = |at: &usize| bytes[*at] == end && (*at == 0 || bytes[at - 1] != b'\\');

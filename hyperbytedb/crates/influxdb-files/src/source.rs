@@ -15,7 +15,7 @@ pub enum Source {
         data: PathBuf,
         wal: PathBuf,
     },
-    /// What `influxd backup` has written, with `-portable` or without. Shards are unpacked into `scratch` while they
+    /// The output of `influxd backup`, with `-portable` or without. Shards are unpacked into `scratch` while they
     /// are read.
     Backup { path: PathBuf, scratch: PathBuf },
 }

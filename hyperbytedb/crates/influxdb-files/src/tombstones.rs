@@ -1,4 +1,4 @@
-//! What was deleted from a TSM file and is still in it. `NAME.tombstone` beside `NAME.tsm` says it, in one of four
+//! Deleted values that a TSM file still contains. `NAME.tombstone` beside `NAME.tsm` lists them, in one of four
 //! formats.
 
 use std::io::{BufRead, ErrorKind, Read};

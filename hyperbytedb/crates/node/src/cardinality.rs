@@ -1,4 +1,4 @@
-//! What the series of a database are made of. All of it comes from the index of tags, so no points are read.
+//! The cardinality of a database. All of it comes from the index of tags, so no points are read.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};
@@ -45,7 +45,7 @@ struct TagValue {
     series: u64,
 }
 
-/// What to count.
+/// The scope of the count.
 #[derive(Debug)]
 pub struct Asked<'a> {
     pub database: &'a str,

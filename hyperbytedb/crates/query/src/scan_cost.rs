@@ -1,4 +1,4 @@
-//! What the scans of a request cost, counted for clients that want to know.
+//! The cost of a request's scans, counted for clients that want to know.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

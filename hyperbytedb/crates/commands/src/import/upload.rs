@@ -43,7 +43,7 @@ pub struct Upload {
     pub options: Vec<(String, String)>,
 }
 
-/// What became of the lines of a file.
+/// The outcome for the lines of a file.
 #[derive(Debug, Default, Serialize)]
 pub struct Uploaded {
     /// The first points as line protocol, in a dry run.

@@ -1,4 +1,4 @@
-//! What a node must hold after its history was brought.
+//! The data that a node must hold after a migration.
 
 use std::collections::BTreeMap;
 
@@ -65,7 +65,7 @@ pub const EXPIRED: &str = "older than the retention policy keeps points";
 pub const NOT_UTF8: &str =
     "texts that are not UTF-8 have U+FFFD for each wrong byte, as in InfluxDB's JSON";
 
-/// What was not brought, by reason.
+/// Skipped data, by reason.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lost(pub BTreeMap<String, LostPart>);
 

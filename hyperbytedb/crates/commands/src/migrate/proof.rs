@@ -118,7 +118,7 @@ impl Here<'_> {
     }
 }
 
-/// What was in the old server's files, to be read again where sums differ.
+/// The contents of the old server's files, to be read again where sums differ.
 pub struct There<'a> {
     pub source: &'a Source,
     pub shards: &'a [Shard],

@@ -1,4 +1,4 @@
-//! What a migration has brought, for people.
+//! The readable report of a migration.
 
 use super::super::output::{aligned, bytes, count, print, print_json, time};
 use super::claim::Lost;

@@ -150,7 +150,7 @@ fn verdict(steps: &Steps) -> Result<(), Failed> {
     }
 }
 
-/// What `run` and `verify` have in common.
+/// The common part of `run` and `verify`.
 struct Work<'a> {
     run: &'a Run,
     source: &'a Source,

@@ -11,7 +11,7 @@ use super::super::output::Failed;
 use super::claim::NOT_UTF8;
 use super::server::Server;
 
-/// What may stand before the path of a backup.
+/// The optional prefix of a backup's path.
 const BACKUP: &str = "backup:";
 
 /// The old server.

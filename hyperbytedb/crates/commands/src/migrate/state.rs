@@ -16,7 +16,7 @@ use super::source::Shard;
 #[serde(rename_all = "snake_case")]
 pub enum Step {
     Begun(Begun),
-    /// What a person should know about the schema.
+    /// Notes on the schema for the user.
     Noted(String),
     /// The statements that `finish` executes.
     Postponed(Vec<String>),
@@ -26,7 +26,7 @@ pub enum Step {
     Finished(i64),
 }
 
-/// What a migration is about. It continues only with the same.
+/// The scope of a migration. It can only be resumed with the same one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Begun {
     pub from: String,

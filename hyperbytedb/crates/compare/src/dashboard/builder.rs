@@ -20,7 +20,7 @@ pub fn build(target: &Value) -> Option<String> {
         .filter(|column| !column.is_empty())
         .collect();
     let columns = match columns.is_empty() {
-        // What an untouched editor asks.
+        // The defaults of the editor.
         true => "mean(\"value\")".to_string(),
         false => columns.join(", "),
     };

@@ -20,7 +20,7 @@ pub type Values = BTreeMap<String, (Vec<String>, bool)>;
 pub struct Variable {
     pub name: String,
     pub kind: VariableKind,
-    /// What was chosen when the dashboard was saved.
+    /// The selection when the dashboard was saved.
     chosen: Vec<String>,
     /// Stands for all values, if it is set.
     all: String,

@@ -1,4 +1,4 @@
-//! What clients ask. Their writes go to a database of their own on both servers.
+//! Examines the requests of clients. Their writes go to a database of their own on both servers.
 
 use influxql::quote_ident;
 

@@ -1,4 +1,4 @@
-//! What dashboards ask, for an hour, a day and a week.
+//! Examines the queries of dashboards, for an hour, a day and a week.
 
 use influxql::ast::MeasurementName;
 use influxql::parse_query;

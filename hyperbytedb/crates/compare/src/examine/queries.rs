@@ -1,4 +1,4 @@
-//! What continuous queries compute, and what an access log shows that was asked.
+//! Examines the statements of continuous queries and of an access log.
 
 use std::time::Duration;
 

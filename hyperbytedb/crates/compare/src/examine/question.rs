@@ -23,17 +23,17 @@ const KEPT_BYTES_MAX: usize = 64 << 20;
 #[derive(Debug, Clone)]
 pub struct Question {
     pub stage: Stage,
-    /// Who asks, and for what.
+    /// The client and the purpose.
     pub name: String,
     pub request: Request,
-    /// What it means if the answers differ.
+    /// The consequence if the answers differ.
     pub meaning: String,
-    /// What to do then.
+    /// The advice for that case.
     pub advice: String,
     pub expectation: Expectation,
 }
 
-/// What came of a question.
+/// The outcome of a question.
 #[derive(Debug, Clone, Serialize)]
 pub struct Finding {
     pub stage: Stage,

@@ -105,7 +105,7 @@ struct List<'a> {
     key: &'a str,
     /// The columns that must be equal.
     columns: &'a [&'a str],
-    /// What to do if the new server lacks something.
+    /// The advice if the new server lacks something.
     advice: &'a str,
 }
 

@@ -13,7 +13,7 @@ use crate::tombstones::Tombstones;
 use crate::tsm::{self, TsmFile};
 use crate::{Damage, Error, Reason};
 
-/// What the archives of a shard hold, by the name of the file without its extension. The path is the one for messages.
+/// The contents of a shard's archives, by the name of the file without its extension. The path is the one for messages.
 #[derive(Debug, Default)]
 struct Unpacked {
     tsm: BTreeMap<String, (PathBuf, File)>,

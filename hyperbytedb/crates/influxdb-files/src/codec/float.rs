@@ -4,7 +4,7 @@
 use super::{only_encoding, take_word};
 use crate::Reason;
 
-/// What Go's `math.NaN()` returns.
+/// The result of Go's `math.NaN()`.
 const END: u64 = 0x7ff8_0000_0000_0001;
 
 /// Decodes `count` floats.

@@ -212,7 +212,7 @@ fn a_file_that_vanishes_is_an_error() {
 struct Part {
     /// Values by field, at some of the times below 40.
     fields: [Vec<i64>; 3],
-    /// What is deleted from the part afterwards.
+    /// Later deletes from the part.
     deleted: Vec<(usize, Range<i64>)>,
     /// How many values a block has.
     block: usize,
@@ -234,7 +234,7 @@ fn part() -> impl Strategy<Value = Part> {
 
 type Model = BTreeMap<(usize, i64), i64>;
 
-/// What is left of a part. Its values tell in which part they were written.
+/// The remainder of a part. Its values tell in which part they were written.
 fn model(part: &Part, number: usize) -> Model {
     let mut model = Model::new();
     for (field, times) in part.fields.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! What can be wrong with a configuration.
+//! Validates a configuration.
 
 use std::net::SocketAddr;
 use std::time::Duration;

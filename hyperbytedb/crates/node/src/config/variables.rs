@@ -16,7 +16,7 @@ const DIRECTORIES: [(&str, &str); 3] = [
 
 /// Converts InfluxDB's variables in the environment of this process.
 pub fn of_environment() -> Converted {
-    // What is not Unicode is of no use as a value.
+    // Only Unicode is usable as a value.
     let variables = std::env::vars_os();
     let variables = variables.filter_map(|(name, value)| {
         let name = name.into_string().ok()?;

@@ -27,7 +27,7 @@ use crate::series::{SeriesId, SeriesIndex};
 /// The maximum number of rows for which memory is reserved before they are read.
 const ROWS_RESERVED_MAX: u64 = 1 << 20;
 
-/// What rows are read for.
+/// The purpose of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reading {
     /// For a query that does not merge them. All rows get the file's highest version.

@@ -24,7 +24,7 @@ pub enum Scalar<'a> {
     Text(&'a str),
 }
 
-/// What a cast does to a value.
+/// The effect of a cast on a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CastEffect {
     Exact,
@@ -73,7 +73,7 @@ impl<'a> Scalar<'a> {
         })
     }
 
-    /// What [`cast`] does to the value.
+    /// The effect of [`cast`] on the value.
     #[must_use]
     pub fn effect(self, to: FieldType) -> CastEffect {
         match (to, self.number()) {

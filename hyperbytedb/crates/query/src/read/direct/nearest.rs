@@ -271,7 +271,7 @@ impl<'a> Found<'a> {
         self.nearest.len() < before
     }
 
-    /// Those of some series that belong to settled groups.
+    /// The given series that belong to settled groups.
     fn settled(&self, series: &SeriesSet) -> SeriesSet {
         let is_settled = |series: &SeriesId| {
             let settled = self.settled.get(self.groups.of(*series) as usize);
