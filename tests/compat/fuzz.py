@@ -256,7 +256,7 @@ def main():
             print(f"seed {seed} {placement}: {result['n']} statements, {len(result['findings']) - unlisted} listed "
                   f"differences, {unlisted} others", flush=True)
         with tempfile.TemporaryDirectory(dir=options.work) as directory:
-            faults += rollups.compare(Node(directory), seed, options.queries)
+            faults += rollups.compare(directory, seed, options.queries)
         more = rows_share(options.fuzzer, seed, options.queries, options.oracle)
         asked, with_rows = asked + more[0], with_rows + more[1]
     for what in sorted(counts, key=counts.get, reverse=True):

@@ -7,7 +7,7 @@ import time
 import urllib.request
 import zoneinfo
 
-from benchmarks.servers import Client
+from benchmarks.servers import Client, Node
 
 DAY = 86_400
 # Three years from 2019-01-01.
@@ -21,11 +21,12 @@ BACKFILLS_EACH = 60
 BACKFILL_DEADLINE_S = 120
 
 
-def compare(node, seed, statements):
+def compare(directory, seed, statements):
     """Returns the number of statements whose answers are wrong."""
     chance = random.Random(seed)
     # Many lie where a day begins in some time zone.
     points = {chance.randrange(START, END, 900) - chance.randrange(2): chance.randrange(1000) for _ in range(3_000)}
+    node = Node(directory, '[continuous_queries]\nrun_interval = "1s"\n')
     node.start()
     try:
         client = Client(node)
@@ -66,7 +67,7 @@ def backfill(client, name, query):
     client.query(f"CREATE CONTINUOUS QUERY {name} ON bench BEGIN {query} END")
     client.query(f"BACKFILL CONTINUOUS QUERY {name} ON bench")
     deadline = time.monotonic() + BACKFILL_DEADLINE_S
-    while any("running" in row for row in client.query("SHOW BACKFILLS")[0]["values"]) and time.monotonic() < deadline:
+    while any({"waiting", "running"} & set(row) for row in client.query("SHOW BACKFILLS")[0]["values"]) and time.monotonic() < deadline:
         time.sleep(0.01)
 
 

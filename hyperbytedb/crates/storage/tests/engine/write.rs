@@ -410,7 +410,9 @@ fn a_delete_of_one_series_makes_no_other_merge() {
     let windows = |host: &str| {
         let filter = of_host(host).filter().unwrap();
         let series = view.table.select(&filter);
-        view.of(series).windows
+        let mut view = view.clone();
+        view.select(series);
+        view.windows
     };
     assert_eq!(windows("b"), []);
     assert_eq!(windows("a"), [(0, 4)]);
