@@ -9,11 +9,11 @@ use arrow_schema::{DataType, TimeUnit};
 use parquet::basic::{CompressionCodec, Type};
 use parquet::file::metadata::ParquetMetaData;
 use parquet::file::page_index::offset_index::PageLocation;
-use twox_hash::XxHash3_64;
+use twox_hash::XxHash3_128;
 
 use super::footer::Footer;
 use super::page::{Header, Packing, PageError, Scratch};
-use super::page_cache::PageCache;
+use super::page_cache::{Key, PageCache};
 use crate::files::ReadAt;
 use crate::long_work;
 
@@ -59,8 +59,8 @@ pub fn read(
         return Err(PageError::Damaged(FEWER_ROWS));
     }
     let mut out = Values::with_capacity(total.min(CAPACITY_MAX) as usize);
-    let picked = picked_place(footer, leaf, rows).filter(|_| again);
-    if let Some(numbers) = picked.and_then(|place| footer.page_cache.get(place))
+    let picked = key_of_single_rows(footer, leaf, rows).filter(|_| again);
+    if let Some(numbers) = picked.and_then(|key| footer.page_cache.get(key))
         && numbers.len() as u64 == total
     {
         numbers.append(0..numbers.len(), &mut out.bits);
@@ -95,23 +95,26 @@ pub fn read(
     if out.bits.len() as u64 != total {
         return Err(PageError::Damaged(FEWER_ROWS));
     }
-    if let Some(place) = picked.filter(|_| out.valid.is_none()) {
-        footer.page_cache.keep(place, &out.bits);
+    if let Some(key) = picked.filter(|_| out.valid.is_none()) {
+        footer.page_cache.keep(key, &out.bits);
     }
     Ok(out.into_array(data_type))
 }
 
-/// The place in the page cache for single rows, such as the newest one of each series. Each costs a whole page, so they
-/// still fit into the cache when their pages do not. The offset is negative, which that of no page is.
-fn picked_place(footer: &Footer, leaf: usize, rows: &[Range<u64>]) -> Option<(u64, i64)> {
+/// The key in the page cache for single rows, such as the newest one of each series. Each costs a whole page, so they
+/// still fit into the cache when their pages do not.
+fn key_of_single_rows(footer: &Footer, leaf: usize, rows: &[Range<u64>]) -> Option<Key> {
     let are_single = rows.iter().all(|rows| rows.end - rows.start == 1);
     are_single.then(|| {
         let bytes: Vec<u8> = rows
             .iter()
             .flat_map(|rows| rows.start.to_le_bytes())
             .collect();
-        let hash = XxHash3_64::oneshot_with_seed(leaf as u64, &bytes);
-        (footer.number, hash.cast_signed() | i64::MIN)
+        Key::Rows {
+            file: footer.number,
+            leaf: leaf as u32,
+            digest: XxHash3_128::oneshot(&bytes).to_le_bytes(),
+        }
     })
 }
 
@@ -212,8 +215,8 @@ impl ChunkReader<'_> {
         let mut rest = wanted.as_slice();
         while let [first, ..] = rest {
             long_work::yield_if_due();
-            let place = (self.footer.number, self.places[*first].offset);
-            if let Some(numbers) = self.cache.and_then(|cache| cache.get(place)) {
+            let key = self.key_of(&self.places[*first]);
+            if let Some(numbers) = self.cache.and_then(|cache| cache.get(key)) {
                 for part in self.parts_of(*first, rows, numbers.len())? {
                     numbers.append(part, &mut out.bits);
                 }
@@ -245,6 +248,13 @@ impl ChunkReader<'_> {
         Ok(true)
     }
 
+    fn key_of(&self, page: &PageLocation) -> Key {
+        Key::Page {
+            file: self.footer.number,
+            offset: page.offset,
+        }
+    }
+
     /// The rows of the file that a page contains.
     fn rows_of(&self, page: usize) -> Range<u64> {
         let at = |page: &PageLocation| self.start + page.first_row_index.max(0) as u64;
@@ -271,10 +281,8 @@ impl ChunkReader<'_> {
     /// The number of pages that are adjacent in the file and can be read at once.
     fn together(&self, pages: &[usize]) -> usize {
         let first = self.places[pages[0]].offset;
-        let is_kept = |page: &PageLocation| {
-            let place = (self.footer.number, page.offset);
-            self.cache.is_some_and(|cache| cache.has(place))
-        };
+        let is_kept =
+            |page: &PageLocation| self.cache.is_some_and(|cache| cache.has(self.key_of(page)));
         let near = pages.windows(2).take_while(|pair| {
             let next = &self.places[pair[1]];
             let is_near = end_of(next).saturating_sub(first) <= READ_BYTES;
@@ -346,7 +354,7 @@ impl ChunkReader<'_> {
             Some(_) => header.values,
             None => parts.last().map_or(0, |part| part.end),
         };
-        let place = (self.footer.number, self.places[page].offset);
+        let key = self.key_of(&self.places[page]);
         let is_whole = matches!(parts.as_slice(), [part] if *part == (0..wanted));
         if header.nulls == 0 && is_whole {
             // Decodes directly into the result.
@@ -354,7 +362,7 @@ impl ChunkReader<'_> {
             scratch.values(header, body, dictionary, wanted, &mut out.bits)?;
             out.mark_valid();
             if let Some(cache) = cache {
-                cache.keep(place, &out.bits[from..]);
+                cache.keep(key, &out.bits[from..]);
             }
             return Ok(());
         }
@@ -367,7 +375,7 @@ impl ChunkReader<'_> {
         };
         scratch.values(header, body, dictionary, present, &mut values)?;
         if let Some(cache) = cache {
-            cache.keep(place, &values);
+            cache.keep(key, &values);
         }
         match &levels {
             None => {

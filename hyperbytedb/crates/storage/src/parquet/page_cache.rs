@@ -10,22 +10,32 @@ use quick_cache::sync::{Cache, DefaultLifecycle};
 use super::PAGE_ROWS;
 use super::numbers::Numbers;
 
-/// The number of the file, from [`super::dictionaries::Dictionaries::number`], and the offset in it.
-type Place = (u64, i64);
+/// Names cached numbers. `file` comes from [`super::dictionaries::Dictionaries::number`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Key {
+    /// The page at an offset.
+    Page { file: u64, offset: i64 },
+    /// Single rows of a column, by a 128-bit digest of their numbers.
+    Rows {
+        file: u64,
+        leaf: u32,
+        digest: [u8; 16],
+    },
+}
 
 /// The approximate memory of an entry in addition to its numbers, in bytes.
-const ENTRY_BYTES: u64 = 96;
+const ENTRY_BYTES: u64 = 112;
 
 /// Keeps pages that are used repeatedly; a scan that exceeds the cache does not evict them.
 pub struct PageCache {
-    pages: Cache<Place, Arc<Numbers>, Bytes, RandomState>,
+    pages: Cache<Key, Arc<Numbers>, Bytes, RandomState>,
 }
 
 #[derive(Clone)]
 struct Bytes;
 
-impl Weighter<Place, Arc<Numbers>> for Bytes {
-    fn weight(&self, _place: &Place, page: &Arc<Numbers>) -> u64 {
+impl Weighter<Key, Arc<Numbers>> for Bytes {
+    fn weight(&self, _key: &Key, page: &Arc<Numbers>) -> u64 {
         page.bytes() as u64 + ENTRY_BYTES
     }
 }
@@ -57,18 +67,18 @@ impl PageCache {
     }
 
     #[must_use]
-    pub fn get(&self, place: Place) -> Option<Arc<Numbers>> {
-        self.pages.get(&place)
+    pub fn get(&self, key: Key) -> Option<Arc<Numbers>> {
+        self.pages.get(&key)
     }
 
     #[must_use]
-    pub fn has(&self, place: Place) -> bool {
-        self.pages.contains_key(&place)
+    pub fn has(&self, key: Key) -> bool {
+        self.pages.contains_key(&key)
     }
 
-    pub fn keep(&self, place: Place, values: &[i64]) {
+    pub fn keep(&self, key: Key, values: &[i64]) {
         if self.has_room() {
-            self.pages.insert(place, Arc::new(Numbers::new(values)));
+            self.pages.insert(key, Arc::new(Numbers::new(values)));
         }
     }
 
@@ -87,26 +97,30 @@ impl PageCache {
 mod tests {
     use super::*;
 
+    fn page_at(file: u64, offset: i64) -> Key {
+        Key::Page { file, offset }
+    }
+
     #[test]
     fn pages_used_again_outlast_a_scan_of_many() {
         let cache = PageCache::new(1 << 20);
         let page = vec![7; PAGE_ROWS];
         for at in 0..10 {
-            cache.keep((1, at), &page);
-            assert!(cache.get((1, at)).is_some());
+            cache.keep(page_at(1, at), &page);
+            assert!(cache.get(page_at(1, at)).is_some());
         }
         for at in 0..1_000 {
-            cache.keep((2, at), &page);
+            cache.keep(page_at(2, at), &page);
         }
         let status = cache.status();
         assert!(status.bytes <= 1 << 20, "{status:?}");
-        assert_eq!((0..10).filter(|at| cache.has((1, *at))).count(), 10);
+        assert_eq!((0..10).filter(|at| cache.has(page_at(1, *at))).count(), 10);
     }
 
     #[test]
     fn without_room_nothing_is_kept() {
         let cache = PageCache::new(0);
-        cache.keep((1, 1), &[1, 2, 3]);
-        assert!(!cache.has((1, 1)));
+        cache.keep(page_at(1, 1), &[1, 2, 3]);
+        assert!(!cache.has(page_at(1, 1)));
     }
 }

@@ -27,6 +27,7 @@ mod merge_failures;
 mod model;
 mod ordered;
 mod overlaps;
+mod page_cache;
 mod power;
 mod races;
 mod records;
