@@ -1,7 +1,7 @@
 # The only door. What is built, run and tested here has one profile (release), so that nothing is compiled
 # twice; what is given to others takes the compiler longer (`make dist`).
 .DEFAULT_GOAL := run
-.PHONY: setup build run test check bench tune compat cluster sim damage bucket compose installed dist image image-s3 package tarball repository sbom checksums audit clean
+.PHONY: setup build run test check bench tune compat cluster sim laws damage bucket compose installed dist image image-s3 package tarball repository sbom checksums audit clean
 
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 # rustup's cargo may not be on the PATH of the shell that installed it.
@@ -64,6 +64,12 @@ cluster:
 # Replicators in simulated time, under faults that a seed decides: SIM_SEED=7 repeats one.
 sim: setup
 	SIM_SEEDS=$${SIM_SEEDS:-1000} cargo test --release --workspace --test simulation -- --nocapture
+
+# Properties on many new cases: PROPTEST_RNG_SEED=7 repeats a run.
+laws: PROPTEST_RNG_SEED ?= $(shell date +%s)
+laws: PROPTEST_CASES ?= 1000
+laws: setup
+	PROPTEST_RNG_SEED=$(PROPTEST_RNG_SEED) PROPTEST_CASES=$(PROPTEST_CASES) cargo test --release --workspace --lib --test engine
 
 # Catalogs, logs, and what replicators keep, damaged in ways that a seed decides: DAMAGE_SEED=7 repeats one.
 damage: setup
