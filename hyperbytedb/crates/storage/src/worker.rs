@@ -8,6 +8,7 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex};
 
 use crate::error::{Result, StorageError};
+use crate::long_work;
 
 /// The names of workers that have panicked.
 #[derive(Debug, Clone, Default)]
@@ -83,6 +84,7 @@ pub(crate) fn apart<T: Send>(
             // Applies to this thread only. If it fails, the work takes its full share, which does no harm while
             // processors are idle.
             let _as_before = rustix::process::nice(NICENESS);
+            long_work::begin_in_background();
         }
         run()
     };
