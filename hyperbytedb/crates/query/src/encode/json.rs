@@ -1,8 +1,11 @@
 //! JSON, byte for byte as Go's encoder writes it.
 
+mod cells;
+
 use arrow_array::Array;
 use chrono_tz::Tz;
 
+use self::cells::{Cells, quoted, string, value};
 use super::{Encode, Epoch, Message, Options, number, time};
 use crate::expression::column::Column;
 use crate::expression::value::Value;
@@ -159,7 +162,8 @@ impl JsonEncoder {
     }
 
     fn rows(&mut self, chunk: &SeriesChunk, out: &mut Vec<u8>) {
-        let plain: Vec<bool> = chunk.values.iter().map(is_plain_text).collect();
+        let cells: Vec<Cells<'_>> = chunk.values.iter().map(Cells::of).collect();
+        let mut last_time = 0..0;
         for row in 0..chunk.rows() {
             if self.has_rows {
                 self.next(out);
@@ -172,16 +176,23 @@ impl JsonEncoder {
             self.enter(b'[', out);
             let mut first = true;
             if let Some(times) = &chunk.times {
-                self.time(times[row], out);
+                let from = out.len();
+                // Points of many series share their times.
+                match row > 0 && times[row] == times[row - 1] {
+                    true => out.extend_from_within(last_time),
+                    false => self.time(times[row], out),
+                }
+                last_time = from..out.len();
                 first = false;
             }
-            for (column, is_plain) in chunk.values.iter().zip(&plain) {
+            for (column, cells) in chunk.values.iter().zip(&cells) {
                 if !first {
                     self.next(out);
                 }
                 first = false;
-                match column {
-                    Column::String(texts) if *is_plain && texts.is_valid(row) => {
+                match cells {
+                    Cells::Integers(integers) => number::integer(integers[row], out),
+                    Cells::PlainTexts(texts) if texts.is_valid(row) => {
                         quoted(texts.value(row).as_bytes(), out);
                     }
                     _ => self.cell(column, row, out),
@@ -388,95 +399,4 @@ impl Encode for JsonEncoder {
 /// Returns true for a table without rows, which is still written with its columns.
 fn is_bare(chunk: &SeriesChunk) -> bool {
     chunk.times.is_none() && chunk.values.is_empty()
-}
-
-#[inline]
-fn value(column: &Column, row: usize, out: &mut Vec<u8>) {
-    match column {
-        Column::Float(a) if a.is_valid(row) && a.value(row).is_finite() => {
-            number::float(a.value(row), true, out);
-        }
-        Column::Integer(a) if a.is_valid(row) => number::integer(a.value(row), out),
-        Column::Unsigned(a) if a.is_valid(row) => number::unsigned(a.value(row), out),
-        Column::String(a) if a.is_valid(row) => string(a.value(row), out),
-        Column::Boolean(a) if a.is_valid(row) => {
-            out.extend_from_slice(if a.value(row) { b"true" } else { b"false" });
-        }
-        _ => out.extend_from_slice(b"null"),
-    }
-}
-
-/// Returns true if a byte needs no escape in a string literal.
-fn is_plain(byte: u8) -> bool {
-    !matches!(byte, 0..0x20 | b'"' | b'\\' | b'<' | b'>' | b'&' | 0xe2)
-}
-
-/// Returns true if no byte needs an escape. The loop has no early exit, so that the compiler can vectorize it.
-fn are_plain(bytes: &[u8]) -> bool {
-    bytes
-        .iter()
-        .fold(true, |plain, byte| plain & is_plain(*byte))
-}
-
-/// Returns true if no string of a column needs an escape. The strings are contiguous, so one pass checks them all.
-fn is_plain_text(column: &Column) -> bool {
-    let Column::String(texts) = column else {
-        return false;
-    };
-    let offsets = texts.value_offsets();
-    let (from, to) = (offsets[0] as usize, offsets[texts.len()] as usize);
-    are_plain(&texts.value_data()[from..to])
-}
-
-fn quoted(plain: &[u8], out: &mut Vec<u8>) {
-    out.reserve(plain.len() + 2);
-    out.push(b'"');
-    out.extend_from_slice(plain);
-    out.push(b'"');
-}
-
-/// Appends a quoted and escaped string.
-fn string(text: &str, out: &mut Vec<u8>) {
-    let bytes = text.as_bytes();
-    if are_plain(bytes) {
-        return quoted(bytes, out);
-    }
-    out.push(b'"');
-    escaped(bytes, out);
-    out.push(b'"');
-}
-
-fn escaped(bytes: &[u8], out: &mut Vec<u8>) {
-    let mut clean = 0;
-    for (place, byte) in bytes.iter().enumerate() {
-        if is_plain(*byte) {
-            continue;
-        }
-        // U+2028 and U+2029 end lines in JavaScript.
-        let separator = matches!(bytes.get(place..place + 3), Some([0xe2, 0x80, 0xa8 | 0xa9]));
-        if *byte == 0xe2 && !separator {
-            continue;
-        }
-        out.extend_from_slice(&bytes[clean..place]);
-        clean = place + 1;
-        match byte {
-            b'"' | b'\\' => out.extend_from_slice(&[b'\\', *byte]),
-            b'\n' => out.extend_from_slice(b"\\n"),
-            b'\r' => out.extend_from_slice(b"\\r"),
-            b'\t' => out.extend_from_slice(b"\\t"),
-            0xe2 => {
-                let last = if bytes[place + 2] == 0xa8 { b'8' } else { b'9' };
-                out.extend_from_slice(b"\\u202");
-                out.push(last);
-                clean = place + 3;
-            }
-            control => {
-                const HEX: &[u8; 16] = b"0123456789abcdef";
-                out.extend_from_slice(b"\\u00");
-                out.push(HEX[usize::from(control >> 4)]);
-                out.push(HEX[usize::from(control & 15)]);
-            }
-        }
-    }
-    out.extend_from_slice(&bytes[clean..]);
 }

@@ -1,7 +1,35 @@
 //! Formats numbers as Go does.
 
+/// The digits of each number below 1,000, padded to three, and their count.
+static SMALL: [[u8; 4]; 1_000] = {
+    let (mut table, mut value) = ([[0; 4]; 1_000], 0);
+    while value < table.len() {
+        let [a, b, c] = [
+            (value / 100) as u8 + b'0',
+            (value / 10 % 10) as u8 + b'0',
+            (value % 10) as u8 + b'0',
+        ];
+        table[value] = match value {
+            0..10 => [c, 0, 0, 1],
+            10..100 => [b, c, 0, 2],
+            _ => [a, b, c, 3],
+        };
+        value += 1;
+    }
+    table
+};
+
+/// Percentages and small counts are frequent. They take no branch on their length, which cannot be predicted.
+#[inline]
 pub(super) fn integer(value: i64, out: &mut Vec<u8>) {
-    out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
+    match SMALL.get(value as usize) {
+        Some(entry @ [.., digits]) => {
+            let end = out.len() + usize::from(*digits);
+            out.extend_from_slice(entry);
+            out.truncate(end);
+        }
+        None => out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes()),
+    }
 }
 
 pub(super) fn unsigned(value: u64, out: &mut Vec<u8>) {
@@ -107,6 +135,15 @@ fn layout(decimal: &Decimal, exponents: bool, out: &mut Vec<u8>) {
 #[cfg(test)]
 mod tests {
     use super::{float, integer};
+
+    #[test]
+    fn integers_within_and_around_the_table_have_their_digits() {
+        for value in -1_100..1_100 {
+            let mut out = b"[".to_vec();
+            integer(value, &mut out);
+            assert_eq!(out, format!("[{value}").as_bytes());
+        }
+    }
 
     fn json(value: f64) -> String {
         let mut out = Vec::new();

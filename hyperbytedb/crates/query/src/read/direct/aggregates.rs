@@ -15,7 +15,7 @@ use super::ends;
 use super::groups::{Groups, NO_GROUP};
 use super::rows::check_memory;
 use super::slots::Slots;
-use super::units::{ScanUnit, ScanUnits, for_each};
+use super::units::{ScanUnit, ScanUnits, for_each, has_any};
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::read::field::field_array;
@@ -359,12 +359,13 @@ impl Plan<'_> {
         };
         let mut results = results_of(&order);
         // A bucket in which every call found only nulls is left out.
-        let kept: Vec<usize> = (0..order.len())
-            .filter(|row| super::units::has_any(&results, *row))
-            .collect();
-        if kept.len() < order.len() {
-            order = kept.iter().map(|row| order[*row]).collect();
-            results = results_of(&order);
+        if results.iter().all(|result| result.null_count() > 0) {
+            let kept = (0..order.len()).filter(|row| has_any(&results, *row));
+            let kept: Vec<usize> = kept.map(|row| order[row]).collect();
+            if kept.len() < order.len() {
+                order = kept;
+                results = results_of(&order);
+            }
         }
         if order.is_empty() {
             return Ok(None);

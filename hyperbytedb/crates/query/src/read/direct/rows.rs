@@ -260,6 +260,35 @@ fn compare_texts(a: &Place, b: &Place, read: &[UnitRows], ranks: &Ranks) -> Orde
         .unwrap_or(Ordering::Equal)
 }
 
+/// All rows that belong to a group, ordered by group and by the rank of their series.
+fn places_by_series(read: &[UnitRows], groups: &Groups, ranks: &Ranks) -> Vec<Place> {
+    let mut stretches = Vec::new();
+    for (unit, rows) in (0_u32..).zip(read) {
+        let mut from = 0;
+        for stretch in rows.series.chunk_by(|a, b| a == b) {
+            let (group, to) = (groups.of(stretch[0]), from + stretch.len() as u32);
+            let rank = ranks.of.get(&stretch[0]).copied().unwrap_or_default();
+            if group != NO_GROUP {
+                stretches.push((group, rank, unit, from, to));
+            }
+            from = to;
+        }
+    }
+    stretches.sort_unstable();
+    let mut places = Vec::with_capacity(read.iter().map(|rows| rows.times.len()).sum());
+    for (group, rank, unit, from, to) in stretches {
+        let times = &read[unit as usize].times;
+        places.extend((from..to).map(|row| Place {
+            group,
+            time: times[row as usize],
+            rank,
+            unit,
+            row,
+        }));
+    }
+    places
+}
+
 fn order_of(
     read: &[UnitRows],
     groups: &Groups,
@@ -267,28 +296,11 @@ fn order_of(
     scan: &Scan,
     limit: Option<u64>,
 ) -> Vec<Place> {
-    let mut places: Vec<Place> = Vec::new();
-    for (number, rows) in read.iter().enumerate() {
-        let mut row = 0;
-        for stretch in rows.series.chunk_by(|a, b| a == b) {
-            let group = groups.of(stretch[0]);
-            let rank = ranks.of.get(&stretch[0]).copied().unwrap_or_default();
-            for _ in stretch {
-                if group != NO_GROUP {
-                    places.push(Place {
-                        group,
-                        time: rows.times[row],
-                        rank,
-                        unit: number as u32,
-                        row: row as u32,
-                    });
-                }
-                row += 1;
-            }
-        }
+    let mut places = places_by_series(read, groups, ranks);
+    for group in places.chunk_by_mut(|a, b| a.group == b.group) {
+        // The sort is stable, so equal times stay in the order of their series.
+        group.sort_by_key(|place| place.time);
     }
-    // The stable sort benefits from the existing order within each series.
-    places.sort_by_key(|place| (place.group, place.time, place.rank));
     if !ranks.texts.is_empty() {
         let same = |a: &Place, b: &Place| (a.group, a.time) == (b.group, b.time);
         for ties in places.chunk_by_mut(same).filter(|ties| ties.len() > 1) {
