@@ -1,20 +1,18 @@
 //! Compresses response bodies that are complete: in one step, so that a response keeps its length and needs no stream.
 //! The compression layer does so for all others.
 
-use std::io::Write;
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use flate2::Compression;
-use flate2::write::GzEncoder;
 use hyper::header::{ACCEPT_ENCODING, CONTENT_ENCODING, HeaderMap, HeaderValue, VARY};
+use libdeflater::{CompressionLvl, Compressor};
 
 use super::{Answer, AnswerBody};
 
 /// The sizes of bodies that are compressed at once. Larger ones would keep a thread from its other requests.
 const BYTES: RangeInclusive<usize> = COMPRESSED_BYTES_MIN as usize..=256 << 10;
 
-/// The level of compression. Higher ones take up to three times as long and save a tenth of the bytes; the lowest one
+/// The level of compression for streams. Higher ones take up to three times as long and save a tenth of the bytes; the lowest one
 /// leaves up to twice as many.
 pub const COMPRESSION_LEVEL: u8 = 2;
 
@@ -41,11 +39,13 @@ pub fn compress(mut answer: Answer, request: &HeaderMap) -> Answer {
     answer
 }
 
+/// libdeflate cannot stream, but its first level is a third faster than that of streams, and leaves fewer bytes.
 fn gzip(plain: &Bytes) -> Option<Vec<u8>> {
-    let room = Vec::with_capacity(plain.len() / 4);
-    let mut encoder = GzEncoder::new(room, Compression::new(COMPRESSION_LEVEL.into()));
-    encoder.write_all(plain).ok()?;
-    encoder.finish().ok()
+    let mut compressor = Compressor::new(CompressionLvl::new(1).ok()?);
+    let mut packed = vec![0; compressor.gzip_compress_bound(plain.len())];
+    let length = compressor.gzip_compress(plain, &mut packed).ok()?;
+    packed.truncate(length);
+    Some(packed)
 }
 
 /// Returns true if the client can read gzip.

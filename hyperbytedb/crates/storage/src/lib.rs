@@ -36,6 +36,7 @@ mod retention;
 mod rows;
 mod scrub;
 mod series;
+pub mod simd;
 mod state;
 mod table;
 mod wal;

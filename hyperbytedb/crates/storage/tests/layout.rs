@@ -20,6 +20,7 @@ const LEVELS: &[&[&str]] = &[
         "faults",
         "error",
         "long_work",
+        "simd",
         "metrics",
         "series",
         "worker",

@@ -190,8 +190,9 @@ fn compare<T: ArrowPrimitiveType>(
     // Most comparisons are between a column and a constant. A loop for that case alone is several times as fast.
     let values = match (l, r) {
         (Numbers::Array(column), Numbers::One(number)) if column.len() == len => {
-            let column = &column.values()[..len];
-            BooleanBuffer::collect_bool(len, |row| f(column[row], *number))
+            let number = *number;
+            let words = storage::simd::mask(column.values(), move |value| f(value, number));
+            BooleanBuffer::new(words.into(), 0, len)
         }
         _ => BooleanBuffer::collect_bool(len, |row| f(l.at(row), r.at(row))),
     };

@@ -20,6 +20,7 @@ use super::delta::{self, Widths};
 use super::encoding::ZSTD_LEVEL;
 use super::hybrid;
 use super::pages::{Chunk, DataPage, Pages};
+use crate::{long_work, simd};
 
 /// The maximum number of different values in a dictionary.
 pub const DICTIONARY_VALUES_MAX: usize = 1 << 16;
@@ -153,7 +154,7 @@ impl NumericColumn {
     /// The lowest and highest of some values; `None` if none of them can be ordered.
     fn bounds(&self, bits: &[i64]) -> Option<(i64, i64)> {
         match self.kind {
-            Kind::Signed => Some((*bits.iter().min()?, *bits.iter().max()?)),
+            Kind::Signed => simd::bounds(bits),
             Kind::Unsigned => {
                 let (low, high) = bits.iter().fold((u64::MAX, 0), |(low, high), at| {
                     (low.min(*at as u64), high.max(*at as u64))
@@ -224,6 +225,7 @@ pub fn write(
         _ => Packing::Codes(chunk.dictionary(encoding)?),
     };
     for rows in pages {
+        long_work::yield_if_due();
         chunk.page(rows, &packing)?;
     }
     let statistics = chunk

@@ -174,6 +174,8 @@ impl IntervalsEncoder {
 pub struct Intervals {
     /// In the order of rows. Each series is contained completely or not at all.
     list: Vec<Progression>,
+    /// True if all series are contained, which spares readers a search for each.
+    has_all: bool,
 }
 
 impl Intervals {
@@ -182,15 +184,16 @@ impl Intervals {
     pub fn decode(text: &str, series: impl Iterator<Item = Span>) -> Option<Self> {
         let bytes = unpacked(text)?;
         let mut rest = bytes.as_slice();
-        let mut list = Vec::new();
+        let (mut list, mut has_all) = (Vec::new(), true);
         for span in series {
             let count = take_varint(&mut rest)?;
+            has_all &= count > 0;
             if count > 0 {
                 take_series(&mut rest, count, span, &mut list)?;
             }
         }
         list.shrink_to_fit();
-        rest.is_empty().then_some(Self { list })
+        rest.is_empty().then_some(Self { list, has_all })
     }
 
     /// Bytes in memory.
@@ -218,7 +221,7 @@ impl Intervals {
     /// Returns true if the times of the series with this row are regular.
     #[must_use]
     pub fn know(&self, row: u64) -> bool {
-        !self.of(&(row..row + 1)).is_empty()
+        self.has_all || !self.of(&(row..row + 1)).is_empty()
     }
 
     /// The rows of a series within a range of time (both ends included), with the times of the first and the last of

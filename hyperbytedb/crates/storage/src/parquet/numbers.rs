@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use crate::simd::{bounds, vectorized};
+
 /// 64-bit integers, or the bits of floats.
 pub struct Numbers {
     least: i64,
@@ -19,15 +21,12 @@ enum Above {
 impl Numbers {
     #[must_use]
     pub fn new(values: &[i64]) -> Self {
-        let bounds = |(least, most): (i64, i64), value: &i64| (least.min(*value), most.max(*value));
-        let (least, most) = values.iter().fold((i64::MAX, i64::MIN), bounds);
-        let above = |value: &i64| value.wrapping_sub(least) as u64;
-        let bits = 64 - above(&most).leading_zeros();
-        let above = match bits {
-            0..=8 => Above::One(values.iter().map(|value| above(value) as u8).collect()),
-            9..=16 => Above::Two(values.iter().map(|value| above(value) as u16).collect()),
-            17..=32 => Above::Four(values.iter().map(|value| above(value) as u32).collect()),
-            _ => Above::Eight(values.iter().map(above).collect()),
+        let (least, most) = bounds(values).unwrap_or_default();
+        let above = match 64 - most.wrapping_sub(least).leading_zeros() {
+            0..=8 => Above::One(narrow(least, values, |above| above as u8)),
+            9..=16 => Above::Two(narrow(least, values, |above| above as u16)),
+            17..=32 => Above::Four(narrow(least, values, |above| above as u32)),
+            _ => Above::Eight(narrow(least, values, |above| above as u64)),
         };
         Self { least, above }
     }
@@ -65,9 +64,26 @@ impl Numbers {
     }
 }
 
+fn narrow<T: Copy + Default>(least: i64, values: &[i64], cast: impl Fn(i64) -> T) -> Box<[T]> {
+    let mut above = vec![T::default(); values.len()];
+    let pairs = above.iter_mut().zip(values);
+    vectorized(
+        #[inline(always)]
+        move || {
+            for (above, value) in pairs {
+                *above = cast(value.wrapping_sub(least));
+            }
+        },
+    );
+    above.into()
+}
+
 fn widen<T: Copy + Into<u64>>(least: i64, above: &[T], out: &mut Vec<i64>) {
-    let value = |above: &T| least.wrapping_add((*above).into() as i64);
-    out.extend(above.iter().map(value));
+    let value = move |above: &T| least.wrapping_add((*above).into() as i64);
+    vectorized(
+        #[inline(always)]
+        || out.extend(above.iter().map(value)),
+    );
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use arrow_array::{
     StringArray,
 };
 use points::FieldType;
+use storage::simd::{LANES, position_of_extreme};
 
 use super::statistics;
 use crate::scan::{Aggregate, AggregateFunction};
@@ -283,6 +284,10 @@ trait Pick: Send + 'static {
     type Value: PartialOrd + Clone + Send + 'static;
     fn value(array: &Self::Array, row: usize) -> Self::Value;
     fn array(values: Vec<Option<Self::Value>>) -> ArrayRef;
+    /// The first row with the smallest or the largest value, if it can be found faster than row by row.
+    fn extreme(_array: &Self::Array, _range: Range<usize>, _choose: Choose) -> Option<usize> {
+        None
+    }
 }
 
 struct PrimitivePick<T>(std::marker::PhantomData<fn() -> T>);
@@ -298,6 +303,17 @@ where
     }
     fn array(values: Vec<Option<T::Native>>) -> ArrayRef {
         Arc::new(PrimitiveArray::<T>::from_iter(values))
+    }
+    fn extreme(array: &PrimitiveArray<T>, range: Range<usize>, choose: Choose) -> Option<usize> {
+        if range.len() < LANES || array.null_count() > 0 {
+            return None;
+        }
+        let values = &array.values()[range.clone()];
+        let at = match choose {
+            Choose::Min => position_of_extreme(values, |a, b| a < b),
+            _ => position_of_extreme(values, |a, b| a > b),
+        };
+        Some(range.start + at?)
     }
 }
 
@@ -368,10 +384,11 @@ impl<P: Pick> Picks<P> {
 
     /// The preferred row of a slice with ascending times.
     fn pick(&self, array: &P::Array, range: Range<usize>) -> Option<usize> {
-        let mut valid = range.filter(|row| array.is_valid(*row));
+        let mut valid = range.clone().filter(|row| array.is_valid(*row));
         match self.choose {
             Choose::First => valid.next(),
             Choose::Last => valid.next_back(),
+            _ if let Some(row) = P::extreme(array, range, self.choose) => Some(row),
             Choose::Min | Choose::Max => {
                 let mut best = valid.next()?;
                 let mut value = P::value(array, best);

@@ -2,6 +2,8 @@
 
 use std::cmp::Ordering;
 
+use storage::simd;
+
 /// The maximum number of counters, so that they stay in the cache.
 const WIDTH_MAX: usize = 1 << 16;
 /// The number of counters that is allowed even for very few values.
@@ -88,19 +90,14 @@ impl<V: Number> Tally<V> {
     }
 
     pub fn add(&mut self, values: &[V]) {
-        let Some(first) = values.first() else {
+        let Some((low, high)) = simd::bounds(values) else {
             return;
         };
-        let (mut low, mut high) = (*first, *first);
-        for value in values {
-            low = if *value < low { *value } else { low };
-            high = if *value > high { *value } else { high };
-        }
         if self.make_room(low, high, values.len()) {
+            let (low, counts) = (self.low, self.counts.as_mut_slice());
             for value in values {
                 // `make_room` has created the counter.
-                let step = value.steps_above(self.low).unwrap_or_default();
-                if let Some(count) = self.counts.get_mut(step) {
+                if let Some(count) = value.steps_above(low).and_then(|step| counts.get_mut(step)) {
                     *count += 1;
                 }
             }

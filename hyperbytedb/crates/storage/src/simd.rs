@@ -1,0 +1,124 @@
+//! Loops over numbers that use the widest vectors of the processor at hand.
+//!
+//! The programs are built for every x86-64 processor, and the oldest ones cannot compare vectors of 64-bit integers.
+//! With AVX2, such loops are three to six times as fast.
+
+use fearless_simd::{Level, dispatch};
+
+/// The number of values in one step of a loop: enough for several vectors, which do not wait for each other.
+pub const LANES: usize = 16;
+
+/// Runs a loop that is compiled once for each instruction set. That applies only to inlined code, so mark the closure
+/// `#[inline(always)]`.
+#[inline(always)]
+pub fn vectorized<R>(run: impl FnOnce() -> R) -> R {
+    dispatch!(Level::new(), _ => run())
+}
+
+/// The smallest and the largest value.
+#[must_use]
+pub fn bounds<T: Copy + PartialOrd>(values: &[T]) -> Option<(T, T)> {
+    extreme(values, |a, b| a < b).zip(extreme(values, |a, b| a > b))
+}
+
+/// The position of the first value that no other one `beats`.
+pub fn position_of_extreme<T: Copy + PartialEq>(
+    values: &[T],
+    beats: impl Fn(T, T) -> bool,
+) -> Option<usize> {
+    let best = extreme(values, beats)?;
+    let from = vectorized(
+        #[inline(always)]
+        || {
+            let mut from = 0;
+            for chunk in values.as_chunks::<LANES>().0 {
+                if chunk
+                    .iter()
+                    .fold(false, |found, value| found | (*value == best))
+                {
+                    break;
+                }
+                from += LANES;
+            }
+            from
+        },
+    );
+    // A leading NaN is never beaten, and equals nothing.
+    Some(
+        (from..values.len())
+            .find(|at| values[*at] == best)
+            .unwrap_or(0),
+    )
+}
+
+fn extreme<T: Copy>(values: &[T], beats: impl Fn(T, T) -> bool) -> Option<T> {
+    let better = |held: T, value: &T| if beats(*value, held) { *value } else { held };
+    let (chunks, rest) = values.as_chunks::<LANES>();
+    let best = rest.iter().fold(*values.first()?, better);
+    if chunks.is_empty() {
+        return Some(best);
+    }
+    Some(vectorized(
+        #[inline(always)]
+        || {
+            let mut lanes = [best; LANES];
+            for chunk in chunks {
+                for (lane, value) in lanes.iter_mut().zip(chunk) {
+                    *lane = better(*lane, value);
+                }
+            }
+            lanes.iter().fold(best, better)
+        },
+    ))
+}
+
+/// One bit for each value, set if it `matches`. The first value has the lowest bit of the first word.
+pub fn mask<T: Copy>(values: &[T], matches: impl Fn(T) -> bool) -> Vec<u64> {
+    let mut words = vec![0; values.len().div_ceil(64)];
+    vectorized(
+        #[inline(always)]
+        || {
+            for (word, chunk) in words.iter_mut().zip(values.chunks(64)) {
+                let bits = chunk.iter().enumerate();
+                *word = bits.fold(0, |word, (at, value)| {
+                    word | u64::from(matches(*value)) << at
+                });
+            }
+        },
+    );
+    words
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn float() -> impl Strategy<Value = f64> {
+        let special = prop::sample::select(&[f64::NAN, -0.0, f64::NEG_INFINITY]);
+        prop_oneof![9 => (-40..=0).prop_map(f64::from), 1 => special]
+    }
+
+    proptest! {
+        #[test]
+        fn bounds_are_minimum_and_maximum(values in vec(any::<i64>(), 0..100)) {
+            let plain = values.iter().copied();
+            prop_assert_eq!(bounds(&values), plain.clone().min().zip(plain.max()));
+        }
+
+        #[test]
+        fn the_first_of_equal_extremes_is_found(values in vec(float(), 0..100)) {
+            let better = |held: usize, at: usize| if values[at] > values[held] { at } else { held };
+            prop_assert_eq!(position_of_extreme(&values, |a, b| a > b), (0..values.len()).reduce(better));
+        }
+
+        #[test]
+        fn a_mask_has_the_bits_of_matching_values_only(values in vec(any::<i64>(), 0..200)) {
+            let words = mask(&values, |value| value > 0);
+            let set = (0..words.len() * 64).filter(|at| words[at / 64] >> (at % 64) & 1 == 1);
+            prop_assert!(set.eq((0..values.len()).filter(|at| values[*at] > 0)));
+        }
+    }
+}
