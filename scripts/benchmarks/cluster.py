@@ -243,6 +243,8 @@ def comparing(nodes):
     before = spent()
     time.sleep(COMPARING_S)
     share = 100 * (spent() - before) / COMPARING_S
+    # Later figures do not count these measurements, so they must not pay for them.
+    Client(nodes[0]).query("DROP DATABASE wide")
     name = f"a node at rest that compares {measurements:,} measurements of {hours:,} hours each minute, % of a core"
     return [(name, f"{share:.1f}")]
 

@@ -115,7 +115,8 @@ def ask(node, statements):
 def ask_with_gzip(node, hosts):
     """Panels of changing hosts and times, as Grafana asks for them."""
     chance, file = random.Random(1), node.directory / "paths"
-    paths = (question(chance)[0] for question in tsbs.kinds(hosts).values() for _ in range(20))
+    kinds = tsbs.kinds(hosts).items()
+    paths = (question(chance)[0] for kind, question in kinds for _ in range(20 if kind.startswith(tsbs.HEAVY) else 1_000))
     file.write_text("\n".join(paths), encoding="ascii")
     load(node, "", file, 1, 1, "paths")
 

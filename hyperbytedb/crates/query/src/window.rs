@@ -259,6 +259,23 @@ impl Buckets {
         }
     }
 
+    /// Returns true if the times are the labels of buckets without a gap, as they usually are. This takes no division
+    /// for each time, and does not recognize buckets whose lengths may differ.
+    #[must_use]
+    pub fn are_consecutive(&self, times: &[i64]) -> bool {
+        let step = if self.ascending {
+            self.every
+        } else {
+            -self.every
+        };
+        let is_label = |time: &i64| self.label(*time) == *time;
+        self.timezone.is_none()
+            && self.months == 0
+            && times.first().is_some_and(is_label)
+            && times.last().is_some_and(is_label)
+            && times.is_sorted_by(|a, b| a.checked_add(step) == Some(*b))
+    }
+
     /// The start of the next bucket after `start`, or of the previous one if descending.
     #[must_use]
     pub fn next(&self, start: i64) -> i64 {

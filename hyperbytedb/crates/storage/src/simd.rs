@@ -3,10 +3,12 @@
 //! The programs are built for every x86-64 processor, and the oldest ones cannot compare vectors of 64-bit integers.
 //! With AVX2, such loops are three to six times as fast.
 
+use std::hint::select_unpredictable;
+
 use fearless_simd::{Level, dispatch};
 
 /// The number of values in one step of a loop: enough for several vectors, which do not wait for each other.
-pub const LANES: usize = 16;
+const LANES: usize = 16;
 
 /// Runs a loop that is compiled once for each instruction set. That applies only to inlined code, so mark the closure
 /// `#[inline(always)]`.
@@ -26,6 +28,12 @@ pub fn position_of_extreme<T: Copy + PartialEq>(
     values: &[T],
     beats: impl Fn(T, T) -> bool,
 ) -> Option<usize> {
+    if values.len() < LANES {
+        let better = |held: (usize, T), new: (usize, T)| {
+            select_unpredictable(beats(new.1, held.1), new, held)
+        };
+        return Some(values.iter().copied().enumerate().reduce(better)?.0);
+    }
     let best = extreme(values, beats)?;
     let from = vectorized(
         #[inline(always)]

@@ -20,8 +20,11 @@ fn digits<const N: usize>(mut value: u64) -> [u8; N] {
     text
 }
 
+/// The two digits of a number below 60.
 fn two(value: u64) -> [u8; 2] {
-    digits(value)
+    const PAIRS: &[u8; 120] = b"000102030405060708091011121314151617181920212223242526272829\
+                                303132333435363738394041424344454647484950515253545556575859";
+    PAIRS.as_chunks().0[value as usize]
 }
 
 thread_local! {
@@ -50,10 +53,12 @@ pub(super) fn rfc3339(time: i64, timezone: Option<Tz>, out: &mut Vec<u8>) {
     let nanos = time.rem_euclid(NANOS).unsigned_abs();
     out.extend_from_slice(&date(local.div_euclid(86_400)));
     let second_of_day = local.rem_euclid(86_400).unsigned_abs();
-    let [h0, h1] = two(second_of_day / 3600);
-    let [i0, i1] = two(second_of_day / 60 % 60);
-    let [s0, s1] = two(second_of_day % 60);
-    out.extend_from_slice(&[b'T', h0, h1, b':', i0, i1, b':', s0, s1]);
+    let from = out.len();
+    out.extend_from_slice(b"T00:00:00");
+    let clock = &mut out[from..];
+    clock[1..3].copy_from_slice(&two(second_of_day / 3600));
+    clock[4..6].copy_from_slice(&two(second_of_day / 60 % 60));
+    clock[7..9].copy_from_slice(&two(second_of_day % 60));
     if nanos > 0 {
         out.push(b'.');
         out.extend_from_slice(&digits::<9>(nanos));

@@ -72,8 +72,10 @@ impl Node {
                 buckets,
             } => {
                 let mut series = input.evaluate(leaves, usize::MAX, budget)?;
-                for time in &mut series.times {
-                    *time = buckets.label(*time);
+                if !buckets.are_consecutive(&series.times) {
+                    for time in &mut series.times {
+                        *time = buckets.label(*time);
+                    }
                 }
                 match kind {
                     Some(kind) => fill(series, *kind, buckets, most, budget),

@@ -64,7 +64,8 @@ pub fn fill(
     let open_end = to <= MIN_TIME;
     let end = buckets.window(to).0;
     let keeps_rows = !matches!(fill, Fill::Number(_)) && series.times.len() <= most;
-    if keeps_rows && is_complete(&series.times, (at, end), buckets) {
+    let has_both_ends = first == at && series.times.last() == Some(&end);
+    if keeps_rows && has_both_ends && buckets.are_consecutive(&series.times) {
         return Ok(series);
     }
     let mut plan = Plan::default();
@@ -100,20 +101,6 @@ pub fn fill(
     let filled = plan.build(series, fill, buckets);
     budget.release(held);
     filled
-}
-
-/// Returns true if there is a row for each bucket from `first` to `last`, as there usually is. Unlike filling, this
-/// takes no division for each row. It does not recognize buckets whose lengths may differ.
-fn is_complete(times: &[i64], (first, last): (i64, i64), buckets: &Buckets) -> bool {
-    let step = if buckets.ascending {
-        buckets.every
-    } else {
-        -buckets.every
-    };
-    buckets.timezone.is_none()
-        && buckets.months == 0
-        && (times.first(), times.last()) == (Some(&first), Some(&last))
-        && times.is_sorted_by(|a, b| a.checked_add(step) == Some(*b))
 }
 
 /// The rows of the filled series.

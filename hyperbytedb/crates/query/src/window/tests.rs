@@ -240,3 +240,15 @@ proptest! {
         }
     }
 }
+
+proptest! {
+    #[test]
+    fn consecutive_times_are_those_that_filling_would_visit(
+        every in 1..4_i64, offset in -2..3_i64, ascending in any::<bool>(), times in prop::collection::vec(-3..4_i64, 1..4),
+    ) {
+        let time = TimeBounds { min: MIN_TIME, max: MAX_TIME };
+        let buckets = Buckets { every, offset: offset % every, months: 0, timezone: None, time, ascending };
+        let visited = std::iter::successors(Some(buckets.label(times[0])), |at| Some(buckets.next(*at)));
+        prop_assert_eq!(buckets.are_consecutive(&times), visited.take(times.len()).eq(times.iter().copied()));
+    }
+}

@@ -10,7 +10,7 @@ use arrow_array::{
     StringArray,
 };
 use points::FieldType;
-use storage::simd::{LANES, position_of_extreme};
+use storage::simd::position_of_extreme;
 
 use super::statistics;
 use crate::scan::{Aggregate, AggregateFunction};
@@ -305,7 +305,7 @@ where
         Arc::new(PrimitiveArray::<T>::from_iter(values))
     }
     fn extreme(array: &PrimitiveArray<T>, range: Range<usize>, choose: Choose) -> Option<usize> {
-        if range.len() < LANES || array.null_count() > 0 {
+        if array.null_count() > 0 {
             return None;
         }
         let values = &array.values()[range.clone()];

@@ -306,7 +306,7 @@ impl Plan<'_> {
         arrays: &[ArrayRef],
     ) {
         let mut from = range.start;
-        let mut before = None;
+        let (mut before, mut length) = (None, 1);
         while from < range.end {
             let (start, last) = match before {
                 Some(before) => partial.slots.bucket_after(before, rows.times[from]),
@@ -314,7 +314,8 @@ impl Plan<'_> {
             };
             before = Some(last);
             let rest = &rows.times[from..range.end];
-            let to = from + end_of_bucket(rest, last);
+            length = end_of_bucket(rest, last, length);
+            let to = from + length;
             let slot = partial.slots.slot(group, start);
             for (call, array) in partial.calls.iter_mut().zip(arrays) {
                 call.update(slot, array, &rows.times, from..to);
@@ -408,8 +409,13 @@ fn arrays_of(
     arrays.map_err(|error| crate::expression::column::arrow_error(&error))
 }
 
-/// The number of ascending times up to and including `last`.
-fn end_of_bucket(times: &[i64], last: i64) -> usize {
+/// The number of ascending times up to and including `last`. The buckets of a regular series have the same length, so
+/// that of the previous one is a good `guess`; it must not be 0.
+fn end_of_bucket(times: &[i64], last: i64, guess: usize) -> usize {
+    if matches!(times.get(guess - 1..), Some([inside, outside, ..]) if *inside <= last && last < *outside)
+    {
+        return guess;
+    }
     // Most buckets are either short or contain all remaining rows.
     if times.last().is_some_and(|time| *time <= last) {
         return times.len();
@@ -441,7 +447,12 @@ mod tests {
     fn the_end_of_a_bucket_is_found_wherever_it_lies() {
         let times: Vec<i64> = (0..100).collect();
         for last in 0..120 {
-            assert_eq!(end_of_bucket(&times, last), (last as usize + 1).min(100));
+            for guess in 1..120 {
+                assert_eq!(
+                    end_of_bucket(&times, last, guess),
+                    (last as usize + 1).min(100)
+                );
+            }
         }
     }
 }
