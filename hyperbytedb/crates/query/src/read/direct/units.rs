@@ -292,27 +292,25 @@ pub fn for_each<T: Send>(
     }
     let next = AtomicUsize::new(0);
     let done: Mutex<Vec<(usize, Result<T, QueryError>)>> = Mutex::new(Vec::new());
-    let take_units = || loop {
-        let at = next.fetch_add(1, Ordering::Relaxed);
-        let Some(unit) = list.get(at) else {
-            return;
-        };
-        let result = one(unit);
-        let failed = result.is_err();
-        done.lock().push((at, result));
-        if failed {
-            next.store(list.len(), Ordering::Relaxed);
-        }
-    };
     std::thread::scope(|scope| {
-        for _ in 1..threads {
+        for _ in 0..threads {
             scope.spawn(|| {
                 long_work::seek_idle_processor();
                 long_work::begin();
-                take_units();
+                loop {
+                    let at = next.fetch_add(1, Ordering::Relaxed);
+                    let Some(unit) = list.get(at) else {
+                        return;
+                    };
+                    let result = one(unit);
+                    let failed = result.is_err();
+                    done.lock().push((at, result));
+                    if failed {
+                        next.store(list.len(), Ordering::Relaxed);
+                    }
+                }
             });
         }
-        take_units();
     });
     let mut done = done.into_inner();
     done.sort_by_key(|(at, _)| *at);
