@@ -23,9 +23,8 @@ const LEVELS: &[&[&str]] = &[
         "simd",
         "metrics",
         "series",
-        "worker",
     ],
-    &["kv", "lock", "rows"],
+    &["kv", "lock", "rows", "worker"],
     &["catalog", "files", "memtable", "wal"],
     &["digest", "parquet", "table"],
     &["read", "state"],
@@ -51,7 +50,6 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("catalog", "wal"),
     ("error", "clock"),
     ("error", "disk"),
-    ("worker", "error"),
 ];
 
 #[test]
