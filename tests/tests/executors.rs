@@ -278,6 +278,21 @@ fn points_that_pass_a_filter_are_read_in_pieces_that_memory_holds() {
     );
 }
 
+/// Points in memory share their buffers with those of other series, which are not the query's memory.
+#[test]
+fn only_the_selected_points_in_memory_count_towards_the_memory_limit() {
+    let sandbox = Sandbox::new().with("query", "memory_max_mb", "16");
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE db");
+    let fields: Vec<String> = ('a'..='z').map(|name| format!("{name}=1")).collect();
+    let fields = fields.join(",");
+    let line = |at| format!("m,host=h{} {fields} {at}\n", at % 1_000);
+    client.write("db", &(0..100_000).map(line).collect::<String>());
+    let rows = client.rows("db", "SELECT * FROM m WHERE host = 'h7'");
+    assert_eq!(rows.len(), 100);
+}
+
 /// Once the deleted series had its rows, the times of the delete were read twice for the other one.
 #[test]
 fn the_newest_rows_beside_a_delete_come_once() {

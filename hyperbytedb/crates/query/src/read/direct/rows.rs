@@ -128,10 +128,11 @@ fn rows_of_unit(
 }
 
 impl UnitRows {
-    /// The memory that the rows occupy, in bytes, including their sort keys.
+    /// The memory that the rows occupy, in bytes, including their sort keys. A column may be a slice of a run in
+    /// memory, the rest of which does not count.
     fn bytes(&self) -> usize {
         let fields = self.fields.iter();
-        let fields = fields.map(|column| column.get_array_memory_size());
+        let fields = fields.map(|column| column.to_data().get_slice_memory_size().unwrap_or(0));
         self.times.len() * ROW_BYTES + fields.sum::<usize>()
     }
 
