@@ -322,10 +322,7 @@ struct Components {
 impl Components {
     /// Applies schema changes.
     fn changes(&self) -> Changes {
-        match &self.cluster {
-            None => Changes::Alone(self.engine.clone()),
-            Some(cluster) => Changes::Ordered(cluster.clone()),
-        }
+        Changes::new(self.engine.clone(), self.cluster.clone())
     }
 }
 

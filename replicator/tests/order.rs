@@ -29,6 +29,7 @@ async fn create(node: &Arc<Node>, name: &str) -> Result<String, ClusterError> {
     let request = ProposeRequest {
         request_id: propose::new_request_id(node).into(),
         change: Some(Change {
+            pins: Vec::new(),
             kind: Some(Kind::CreateDatabase(CreateDatabase {
                 name: name.into(),
                 policy: None,

@@ -50,9 +50,9 @@ pub async fn handle(
     let what: What = serde_json::from_slice(&body)
         .map_err(|error| HttpError::Delete(format!("cannot parse request body: {error}")))?;
     let delete = statement_of(&what, target.policy.as_deref())?;
-    let database = target.database.clone();
+    let (identity, database) = (request.identity.clone(), target.database.clone());
     let deleted = service
-        .blocking(move |service| service.delete(&delete, database))
+        .blocking(move |service| service.delete(&delete, &identity, database))
         .await;
     deleted.map_err(|error| match error {
         QueryError::Invalid(_) => HttpError::Delete(format!(

@@ -289,6 +289,7 @@ fn write_status(error: &WriteError) -> StatusCode {
         | WriteError::Partial { .. } => StatusCode::BAD_REQUEST,
         WriteError::TooManyPoints(_) => StatusCode::PAYLOAD_TOO_LARGE,
         WriteError::Forbidden(_) => StatusCode::FORBIDDEN,
+        WriteError::OldName { .. } => StatusCode::CONFLICT,
         WriteError::Feed(error) => feed_status(error),
         WriteError::Interrupted => StatusCode::INTERNAL_SERVER_ERROR,
         WriteError::Storage(error) => match error {
@@ -296,6 +297,7 @@ fn write_status(error: &WriteError) -> StatusCode {
             StorageError::WriteBufferFull { .. }
             | StorageError::DiskFull(_)
             | StorageError::SchemaBehind { .. }
+            | StorageError::DatabaseReplaced(_)
             | StorageError::Stopped(_) => StatusCode::SERVICE_UNAVAILABLE,
             StorageError::DamagedEntry { .. } => StatusCode::BAD_REQUEST,
             StorageError::PointTooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,

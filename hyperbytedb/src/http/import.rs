@@ -4,10 +4,10 @@ use bytes::Bytes;
 use commands::import::{Answer as Decision, OPTIONS, Upload};
 use hyper::StatusCode;
 use node::layers::Authorize;
-use node::write::{BodyFormat, WriteRequest, WriteService};
+use node::write::{BodyFormat, WriteRequest, WriteService, check_current_name};
 use points::line_protocol::Precision;
 use serde_json::json;
-use storage::{Engine, Origin};
+use storage::{Engine, OldNames, Origin};
 use tokio::runtime::Handle;
 use tower::{Service, ServiceExt};
 
@@ -27,6 +27,10 @@ pub async fn handle(
     engine: &Engine,
 ) -> Result<Answer, HttpError> {
     let (target, _, level) = write::check(&request.parameters, &request.identity, engine)?;
+    check_current_name(
+        request.parameters.get("db").unwrap_or_default(),
+        &target.database,
+    )?;
     let file = request.plain_file().await?;
     let options = OPTIONS.iter().filter_map(|name| {
         let given = request.parameters.get(&name.replace('-', "_"));
@@ -42,6 +46,7 @@ pub async fn handle(
         passed: String::new(),
         database: target.database,
         policy: target.policy,
+        old_names: OldNames::Reject,
         precision: Precision::Nanosecond,
         level,
         format: BodyFormat::LineProtocol,

@@ -3,7 +3,7 @@
 use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, StatusCode};
 use query::error::QueryError;
-use storage::Engine;
+use storage::{Engine, OldNames};
 
 use super::Answer;
 use super::body::respond;
@@ -16,7 +16,7 @@ use node::prometheus::{
     ReadRequest, SymbolRequest, WriteRequest, answer, batch_of, decode, encode,
 };
 use node::statements::QueryService;
-use node::write::WriteService;
+use node::write::{Destination, WriteService};
 
 /// Stores the samples of a remote write. NaN and infinite values are skipped, because an error would make Prometheus
 /// repeat the request for ever.
@@ -44,7 +44,10 @@ pub async fn write(
     if dropped > 0 {
         tracing::debug!(dropped, "samples without a number or time left out");
     }
-    service.store(target.database, target.policy, batch).await?;
+    let destination = Destination::new(target.database, target.policy, OldNames::Forward);
+    service
+        .store(request.identity.clone(), destination, batch)
+        .await?;
     Ok(match version {
         Version::One => no_content(),
         Version::Two => counted(samples - dropped, &received.histograms),
@@ -130,12 +133,13 @@ pub async fn read_samples(
     request: &mut Received,
 ) -> Result<Answer, HttpError> {
     let target = check_read(&request.parameters, &request.identity)?;
-    let body = request.body();
+    let (body, identity) = (request.body(), request.identity.clone());
     let request: ReadRequest = decode(&body, request.plain_bytes_max())?;
     let packed = service
         .blocking(move |service| {
             let answered = answer(
                 &request,
+                &identity,
                 &target.database,
                 target.policy.as_deref(),
                 service,

@@ -206,7 +206,8 @@ curl --fail --get "$HYPERBYTEDB_URL/query?db=home&epoch=s" --data-urlencode 'q=S
         about: "Writes line protocol to the database `db`. `rp` names a retention policy other than the default one, \
 `precision` (`n`, `u`, `ms`, `s`, `m`, `h`) the unit of times, `consistency` (`any`, `one`, `quorum`, `all`) how many \
 nodes of a cluster must have the points. 204 means that they are on disk. Lines that are refused are named in an answer with \
-status 400, their number in the header `X-Hyperbytedb-Refused`, and the others are written. The body may be compressed (`Content-Encoding: gzip`). Admins who bring the history of another database add the \
+status 400, their number in the header `X-Hyperbytedb-Refused`, and the others are written. The body may be compressed (`Content-Encoding: gzip`). With `forward=false`, \
+the old name of a [renamed](alter.md#rename) database (409) or measurement is refused instead of forwarded. Admins who bring the history of another database add the \
 header `X-Hyperbytedb-Import`: then only expired points are refused, and subscriptions get none.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/write?db=home&precision=s" --data-binary 'weather,city=Oslo temperature=3.5 1766361600'"#,
         ..Route::new("/write", "POST, OPTIONS", Action::Write)

@@ -125,6 +125,12 @@ impl Backends {
     async fn route(&self, request: Request<Bytes>) -> Result<Answer, HttpError> {
         let route = route::find(request.uri().path()).ok_or(HttpError::NotFound)?;
         let mut request = Received::new(request, self.plain_body_bytes_max);
+        if request.identity.name().is_some() {
+            // The body may have taken long to arrive.
+            request.identity = self
+                .engine
+                .with_schema(|schema| request.identity.refreshed(schema));
+        }
         route.check_method(&request.method)?;
         let format = Format::of(&request.headers, request.asks("pretty"));
         let mut answer = if request.method == Method::OPTIONS {

@@ -3,7 +3,7 @@
 use hyper::HeaderMap;
 use hyper::header::CONTENT_TYPE;
 use points::line_protocol::Precision;
-use storage::{Engine, Origin};
+use storage::{Engine, OldNames, Origin};
 use tower::{Service, ServiceExt};
 
 use super::Answer;
@@ -15,7 +15,9 @@ use node::auth::{AuthError, Identity};
 use node::feed::Level;
 use node::layers::Authorize;
 use node::subscriber::PASSED;
-use node::write::{BodyFormat, Consistency, WriteError, WriteRequest, WriteService};
+use node::write::{
+    BodyFormat, Consistency, WriteError, WriteRequest, WriteService, check_current_name,
+};
 
 /// The header of writes that bring the history of another database.
 const IMPORTED: &str = "x-hyperbytedb-import";
@@ -43,7 +45,12 @@ pub fn check(
     identity: &Identity,
     engine: &Engine,
 ) -> Result<(Target, Precision, Level), HttpError> {
-    let target = Target::of_database(parameters)?.for_write(identity, engine)?;
+    let target = authorized(
+        Target::of_database(parameters)?,
+        parameters,
+        identity,
+        engine,
+    )?;
     let precision = Precision::parse(parameters.get("precision").unwrap_or_default())
         .map_err(WriteError::Precision)?;
     let level = Consistency::check(parameters.get("consistency").unwrap_or_default())?;
@@ -74,9 +81,34 @@ pub fn check_v2(
 ) -> Result<(Target, Precision, Level), HttpError> {
     let precision = Precision::parse_v2(parameters.get("precision").unwrap_or_default())
         .map_err(WriteError::Precision)?;
-    let target = Target::of_bucket(parameters)?.for_write(identity, engine)?;
+    let target = authorized(Target::of_bucket(parameters)?, parameters, identity, engine)?;
     let level = Consistency::check(parameters.get("consistency").unwrap_or_default())?;
     Ok((target, precision, level))
+}
+
+/// Authorizes a write, and replaces an old name of its database unless `forward=false`.
+fn authorized(
+    given: Target,
+    parameters: &Parameters,
+    identity: &Identity,
+    engine: &Engine,
+) -> Result<Target, HttpError> {
+    if old_names(parameters)? == OldNames::Forward {
+        return given.for_write(identity, engine);
+    }
+    let target = given.clone().for_write(identity, engine)?;
+    check_current_name(&given.database, &target.database)?;
+    Ok(target)
+}
+
+fn old_names(parameters: &Parameters) -> Result<OldNames, HttpError> {
+    match parameters.get("forward") {
+        None | Some("true") => Ok(OldNames::Forward),
+        Some("false") => Ok(OldNames::Reject),
+        Some(other) => Err(HttpError::Parameter(format!(
+            "invalid value {other:?} for forward: use true or false"
+        ))),
+    }
 }
 
 async fn store(
@@ -113,6 +145,7 @@ async fn store(
             passed: passed.to_string(),
             database,
             policy: target.policy,
+            old_names: old_names(&request.parameters)?,
             precision,
             level,
             format,

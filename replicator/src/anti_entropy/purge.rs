@@ -83,6 +83,7 @@ pub async fn look(node: &Arc<Node>) {
         return;
     }
     let change = Change {
+        pins: Vec::new(),
         kind: Some(Kind::PurgeTombstones(PurgeTombstones { below })),
     };
     let request = ProposeRequest {

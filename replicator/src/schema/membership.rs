@@ -55,6 +55,7 @@ pub async fn change_members(
     let added = set.add.first().map(|added| added.cluster_addr.clone());
     let removes = added.is_none();
     let change = Change {
+        pins: Vec::new(),
         kind: Some(Kind::SetMembers(set)),
     };
     let proposal = ProposeRequest {

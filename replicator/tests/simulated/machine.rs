@@ -285,7 +285,10 @@ impl Machine {
         let request = ProposeRequest {
             request_id: propose::new_request_id(node).into(),
             version: self.model.draw(),
-            change: Some(Change { kind: Some(kind) }),
+            change: Some(Change {
+                pins: Vec::new(),
+                kind: Some(kind),
+            }),
             ..ProposeRequest::default()
         };
         propose::propose(node, request).await.is_ok()

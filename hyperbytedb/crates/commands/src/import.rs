@@ -6,6 +6,7 @@ mod lines;
 mod order;
 mod progress;
 mod read;
+mod redirect;
 mod refused;
 mod send;
 mod statements;
@@ -56,7 +57,7 @@ pub struct Import {
     /// Unit of timestamps in line protocol: ns, u, ms, s, m or h
     #[arg(long, default_value = "ns")]
     precision: String,
-    /// Database for lines without a preceding `# CONTEXT-DATABASE:`
+    /// Database to write to; for an export, instead of the one that the file names
     #[arg(long, alias = "db")]
     database: Option<String>,
     /// Number of concurrent requests

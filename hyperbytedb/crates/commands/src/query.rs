@@ -105,6 +105,15 @@ fn ask(query: &Query) -> Result<Option<String>, ConnectionError> {
         }
     }
     let results = document["results"].as_array().into_iter().flatten();
+    let messages = results
+        .clone()
+        .filter_map(|result| result["messages"].as_array());
+    for text in messages
+        .flatten()
+        .filter_map(|message| message["text"].as_str())
+    {
+        super::output::warn(text);
+    }
     let error = results.filter_map(|result| result["error"].as_str()).next();
     Ok(error.map(str::to_string))
 }

@@ -1,7 +1,7 @@
 //! Authentication and authorization.
 //!
 //! [`Users`] identifies the user by the credentials of a request, [`privileges`] determines the privileges that a
-//! statement requires, and [`authorize`] compares the two. No other code makes access decisions.
+//! statement requires, and [`authorize`] compares the two. A [`Permit`] repeats that when the statement runs. No other code makes access decisions.
 
 mod authorize;
 mod credentials;
@@ -10,6 +10,7 @@ mod exposed;
 mod identity;
 mod jwt;
 mod password;
+mod permit;
 pub mod privileges;
 mod users;
 
@@ -19,4 +20,5 @@ pub use error::AuthError;
 pub use exposed::Exposed;
 pub use identity::{Identity, Person};
 pub use password::{Passwords, hash, is_hash, verify};
+pub use permit::Permit;
 pub use users::{AuthSettings, Rehashed, Users};

@@ -24,7 +24,9 @@ mod time;
 #[cfg(test)]
 mod tests;
 
-pub use decode::{DecodeOptions, Decoded, Dropped, MAX_ERRORS, decode};
+pub use decode::{
+    Aliases, DecodeOptions, Decoded, Dropped, MAX_ERRORS, decode, decode_with_aliases,
+};
 pub use error::{LineError, Reason};
 pub use line::is_whole;
 pub use precision::{InvalidPrecision, Precision};

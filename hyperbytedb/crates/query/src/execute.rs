@@ -1,12 +1,14 @@
 //! Executes a statement.
 
 mod explain;
+mod into;
 
 use std::sync::Arc;
 
 use influxql::ast::{SelectStatement, Statement};
 
 use self::explain::explain;
+pub use self::into::{IntoPart, execute_into};
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::output::{SelectOutput, StatementOutput};
@@ -50,11 +52,18 @@ pub fn execute_select<'a>(
     reader: &'a dyn Reader,
     context: &'a QueryContext,
 ) -> Result<SelectOutput<'a>, QueryError> {
-    let planned = plan::plan(statement, schema, context)?;
+    run(&plan::plan(statement, schema, context)?, reader, context)
+}
+
+fn run<'a>(
+    planned: &plan::Select,
+    reader: &'a dyn Reader,
+    context: &'a QueryContext,
+) -> Result<SelectOutput<'a>, QueryError> {
     let mut columns = vec![planned.time_column.clone()];
     columns.extend(planned.columns.iter().cloned());
     let columns = Arc::new(columns);
-    let chunks = select::outermost(&planned, &columns, reader, context)?;
+    let chunks = select::outermost(planned, &columns, reader, context)?;
     Ok(SelectOutput {
         columns,
         types: planned.fields.iter().map(|item| item.data_type).collect(),

@@ -6,6 +6,7 @@
 //! delivery of the bytes are up to the caller.
 
 pub mod context;
+pub mod distinct;
 pub mod encode;
 pub mod error;
 pub mod execute;

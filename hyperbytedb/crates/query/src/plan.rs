@@ -79,25 +79,36 @@ pub fn plan(
     schema: &dyn SchemaView,
     context: &QueryContext,
 ) -> Result<Select, QueryError> {
+    plan_within(select, schema, context, TimeBounds::ALL)
+}
+
+/// As [`plan`], for the part of the statement's time range that lies in `period`.
+///
+/// # Errors
+/// As [`plan`].
+pub fn plan_within(
+    select: &SelectStatement,
+    schema: &dyn SchemaView,
+    context: &QueryContext,
+    period: TimeBounds,
+) -> Result<Select, QueryError> {
     influxql::validate_select_at(select, context.now_ns)
         .map_err(|error| QueryError::Invalid(error.to_string()))?;
     let planner = Planner {
         schema,
         context,
-        time: TimeBounds {
-            min: influxql::TIME_MIN,
-            max: influxql::TIME_MAX,
-        },
+        time: period,
     };
     let range = planner.range(select)?.1;
     let planner = Planner {
         time: TimeBounds {
-            min: range.min,
-            max: range.max,
+            min: range.min.max(period.min),
+            max: range.max.min(period.max),
         },
         ..planner
     };
-    let planned = planner.select(select, true)?;
+    let mut planned = planner.select(select, true)?;
+    planned.narrow_time(period);
     check_buckets(&planned, context)?;
     Ok(planned)
 }
@@ -247,6 +258,28 @@ fn tag_name(expr: &Expr) -> Option<String> {
 }
 
 impl Select {
+    /// The same statement over other sources.
+    #[must_use]
+    pub fn with_sources(&self, sources: Vec<Source>) -> Self {
+        Self {
+            sources,
+            fields: self.fields.clone(),
+            columns: self.columns.clone(),
+            time_column: self.time_column.clone(),
+            condition: self.condition.clone(),
+            dimensions: self.dimensions.clone(),
+            ..*self
+        }
+    }
+
+    /// Leaves out the times outside of `period`.
+    pub fn narrow_time(&mut self, period: TimeBounds) {
+        if period != TimeBounds::ALL {
+            self.time.min = self.time.min.max(period.min);
+            self.time.max = self.time.max.min(period.max);
+        }
+    }
+
     /// Returns true if the statement selects rows without any aggregate.
     #[must_use]
     pub fn is_raw(&self) -> bool {

@@ -10,6 +10,7 @@ use arrow_array::RecordBatch;
 use influxql::ast::Expr;
 
 use crate::context::QueryContext;
+use crate::distinct::Named;
 use crate::error::QueryError;
 
 /// The type of a field.
@@ -24,11 +25,25 @@ pub struct TimeBounds {
     pub max: i64,
 }
 
+impl TimeBounds {
+    /// Every time that a point can have.
+    pub const ALL: Self = Self {
+        min: influxql::TIME_MIN,
+        max: influxql::TIME_MAX,
+    };
+}
+
 /// A field and the type to read it as.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct FieldRef {
     pub name: String,
     pub field_type: FieldType,
+}
+
+impl Named for FieldRef {
+    fn name(&self) -> &str {
+        &self.name
+    }
 }
 
 /// The data to read from one measurement.
@@ -112,6 +127,12 @@ pub struct Aggregate {
     pub field: FieldRef,
     /// Adds a nullable Int64 column after this one: the time of the selected point (`First`, `Last`, `Min`, `Max`).
     pub with_time: bool,
+}
+
+impl Named for Aggregate {
+    fn name(&self) -> &str {
+        &self.field.name
+    }
 }
 
 /// The functions that a reader can compute with InfluxDB's results. `Count` is an Int64, `Mean` a Float64, and all

@@ -39,6 +39,15 @@ pub struct TableInfo {
 }
 
 impl TableInfo {
+    /// The resolved type of a field.
+    #[must_use]
+    pub fn field_type(&self, name: &str) -> Option<FieldType> {
+        let found = self
+            .fields
+            .binary_search_by(|(field, _)| field.as_str().cmp(name));
+        Some(self.fields[found.ok()?].1)
+    }
+
     /// Returns true if a field also has this type, in addition to its resolved type.
     #[must_use]
     pub fn has_also(&self, name: &str, wanted: DataType) -> bool {
@@ -90,6 +99,10 @@ pub trait SchemaView: Send + Sync {
     }
     /// The fields with values in a shard group that overlaps `time`. InfluxDB expands wildcards to these alone.
     fn fields_in(&self, table: &TableName, time: TimeBounds) -> Vec<(String, FieldType)>;
+    /// The starts of the shard groups in which a table may have points, in ascending order.
+    fn shard_groups(&self, _table: &TableName) -> Vec<i64> {
+        Vec::new()
+    }
     /// Calls `visit` for the selected series in key order, until it returns false or `limit` series were visited. A
     /// series that several policies share is visited once.
     ///

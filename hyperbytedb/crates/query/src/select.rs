@@ -24,6 +24,7 @@ use crate::aggregate::{Ending, Filling};
 use crate::blocks::{Block, Blocks, GroupKey, Series};
 use crate::budget::Budget;
 use crate::context::QueryContext;
+use crate::distinct::{DistinctList, Named};
 use crate::error::QueryError;
 use crate::expression::Expression;
 use crate::expression::column::Column;
@@ -160,25 +161,22 @@ fn output_expressions(select: &Select) -> Vec<Expr> {
 }
 
 /// The distinct references in some expressions, without those inside series functions if `outside_calls`.
-fn references(exprs: &[Expr], outside_calls: bool) -> Vec<Want> {
-    let mut wants: Vec<Want> = Vec::new();
+fn references(exprs: &[Expr], outside_calls: bool) -> DistinctList<Want> {
+    let mut wants = DistinctList::default();
     for expr in exprs {
         collect_references(expr, outside_calls, &mut wants);
     }
     wants
 }
 
-fn collect_references(expr: &Expr, outside_calls: bool, wants: &mut Vec<Want>) {
+fn collect_references(expr: &Expr, outside_calls: bool, wants: &mut DistinctList<Want>) {
     match expr {
         Expr::VarRef { name, cast } => {
-            let want = Want {
+            wants.insert(Want {
                 name: name.clone(),
                 data_type: *cast,
                 hidden: false,
-            };
-            if !wants.contains(&want) {
-                wants.push(want);
-            }
+            });
         }
         Expr::Call { .. } if outside_calls && is_series_call(expr) => {}
         Expr::Call { args, .. } => {
@@ -200,20 +198,32 @@ fn placeholder(call: usize) -> String {
     format!("\0{call}")
 }
 
-/// Replaces calls by placeholders and lists each distinct call once.
-fn extract_calls(expr: &Expr, calls: &mut Vec<Expr>) -> Expr {
-    match expr {
-        Expr::Call { .. } if is_series_call(expr) => {
-            let place = calls.iter().position(|call| call == expr);
-            let place = place.unwrap_or_else(|| {
-                calls.push(expr.clone());
-                calls.len() - 1
-            });
-            Expr::VarRef {
-                name: placeholder(place),
-                cast: None,
+/// The index of the call that a [`placeholder`] stands for.
+fn parse_placeholder(name: &str) -> Option<usize> {
+    name.strip_prefix('\0')?.parse().ok()
+}
+
+/// A call is found by the field in its innermost first argument.
+impl Named for Expr {
+    fn name(&self) -> &str {
+        let mut expr = self;
+        loop {
+            match expr {
+                Expr::Call { args, .. } if !args.is_empty() => expr = &args[0],
+                Expr::VarRef { name, .. } => return name,
+                _ => return "",
             }
         }
+    }
+}
+
+/// Replaces calls by placeholders and lists each distinct call once.
+fn extract_calls(expr: &Expr, calls: &mut DistinctList<Expr>) -> Expr {
+    match expr {
+        Expr::Call { .. } if is_series_call(expr) => Expr::VarRef {
+            name: placeholder(calls.insert(expr.clone())),
+            cast: None,
+        },
         Expr::Call { name, args } => Expr::Call {
             name: name.clone(),
             args: args
@@ -251,7 +261,7 @@ fn functions<'a>(
     scans: &ScanContext<'a>,
 ) -> Result<Blocks<'a>, QueryError> {
     let expressions = output_expressions(select);
-    let mut calls = Vec::new();
+    let mut calls = DistinctList::default();
     let rewritten: Vec<Expr> = expressions
         .iter()
         .map(|expr| extract_calls(expr, &mut calls))
@@ -259,8 +269,8 @@ fn functions<'a>(
     let mut aux = references(&expressions, true);
     add_top_tags(&calls, &mut aux);
     let mut builder = Builder {
-        leaves: Vec::new(),
-        aux: aux.clone(),
+        leaves: DistinctList::default(),
+        aux: aux.to_vec(),
         selector: calls.len() == 1 && is_selector(&calls[0]),
         fill: scope.fill,
         timezone: select.timezone,
@@ -280,10 +290,10 @@ fn functions<'a>(
         .iter()
         .map(|expr| {
             Expression::select(expr, &mut |name, cast| {
-                let call = (0..calls.len()).find(|call| placeholder(*call) == name);
+                let call = parse_placeholder(name).filter(|call| *call < calls.len());
                 call.or_else(|| {
-                    let same = |w: &Want| w.name == name && w.data_type == cast;
-                    aux.iter().position(same).map(|place| calls.len() + place)
+                    let index = aux.find(name, |want| want.data_type == cast);
+                    index.map(|index| calls.len() + index)
                 })
             })
         })
@@ -344,10 +354,10 @@ fn ending(calls: &[Expr], scope: &SelectScope) -> Ending {
 
 /// Adds the tags of `top(field, tag, n)`: the function needs them even if the result does not show them. As in InfluxDB,
 /// a tag that a subquery does not return still keeps its values apart, and is shown as null.
-fn add_top_tags(calls: &[Expr], aux: &mut Vec<Want>) {
+fn add_top_tags(calls: &[Expr], aux: &mut DistinctList<Want>) {
     for want in calls
         .iter()
-        .flat_map(|call| references(companions(call), false))
+        .flat_map(|call| references(companions(call), false).into_vec())
     {
         let hidden = Want::hidden(&want.name);
         let is_unknown = want.data_type.is_none();
@@ -355,9 +365,7 @@ fn add_top_tags(calls: &[Expr], aux: &mut Vec<Want>) {
             .into_iter()
             .flatten()
         {
-            if !aux.contains(&want) {
-                aux.push(want);
-            }
+            aux.insert(want);
         }
     }
 }

@@ -14,7 +14,7 @@ use arrows::Arrows;
 
 /// From the lowest level up. A module may use only those in earlier rows.
 const LEVELS: &[&[&str]] = &[
-    &["kind", "metrics", "zone"],
+    &["distinct", "kind", "metrics", "zone"],
     &["error", "scan_cost"],
     &["scan_budget"],
     &["context"],

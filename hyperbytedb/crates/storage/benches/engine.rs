@@ -92,6 +92,7 @@ impl Opened {
             batch,
             origin: Origin::Local,
             returns_stored: false,
+            options: Default::default(),
         };
         self.runtime
             .block_on(self.engine.write(request))

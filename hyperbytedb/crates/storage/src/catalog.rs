@@ -3,7 +3,6 @@
 //! Keys consist of a kind byte and length-prefixed names, so that no name can collide with another or be a prefix of
 //! it; values are JSON.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -15,10 +14,9 @@ use crate::catalog::applied::{Applied, AppliedResult};
 use crate::catalog::commits::Commits;
 use crate::catalog::database::Database;
 use crate::catalog::file::FileEntry;
-use crate::catalog::record::{
-    ColumnDef, LastRun, MeasurementScope, SeriesPredicate, TableName, Tombstone, User,
-};
+use crate::catalog::record::{ColumnDef, LastRun, TableName, Tombstone, User};
 use crate::clock::Version;
+use crate::clock::trust::ClockRecord;
 use crate::error::{Result, StorageError};
 use crate::faults::{FaultInjector, NoFaults};
 use crate::kv::{Kv, Purpose};
@@ -30,13 +28,15 @@ mod commits;
 pub mod database;
 pub mod file;
 pub mod names;
+pub mod pin;
 pub mod record;
 pub mod snapshot;
 pub mod sums;
 mod transaction;
+mod upgrade;
 
 pub use transaction::CatalogTransaction;
-use transaction::{encode, table_key, with_number};
+use transaction::{database_key, encode, table_key, with_number};
 
 const POSITION: u8 = b'p';
 const DATABASE: u8 = b'd';
@@ -56,6 +56,8 @@ const SYNCING: u8 = b'y';
 const NEW: u8 = b'n';
 const SUMS: u8 = b'h';
 const COMMITS: u8 = b'm';
+const CLOCK: u8 = b'k';
+const RENAME: u8 = b'r';
 
 /// The format of the records. Version 1 kept tombstones below tables, and did not record its format.
 const FORMAT_VERSION: u64 = 2;
@@ -65,6 +67,10 @@ const FORMAT_WITH_FIELDS: u64 = 3;
 /// Version 3 with altered databases (see [`Database::is_altered`]), which an earlier version would misread. A catalog
 /// gets it with its first one.
 const FORMAT_ALTERED: u64 = 4;
+/// Version 4 with a record for each rename of a measurement. Version 4 kept them all in the database's record, which
+/// every rename wrote again. A catalog gets this version with its first one.
+const FORMAT_RENAME_RECORDS: u64 = 5;
+const FORMAT_LATEST: u64 = FORMAT_RENAME_RECORDS;
 
 /// The position up to which the WAL is flushed, and the state of the clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -96,15 +102,6 @@ pub struct TableRecord {
 #[derive(Debug, Serialize, Deserialize)]
 struct Garbage {
     id: u64,
-}
-
-/// A tombstone in format 1, where it belonged to a table.
-#[derive(Debug, Deserialize)]
-struct TombstoneOfTable {
-    version: Version,
-    series: SeriesPredicate,
-    min_time: i64,
-    max_time: i64,
 }
 
 /// The RocksDB database of the catalog.
@@ -219,11 +216,11 @@ impl Catalog {
     pub fn open_beside(path: &Path, scratch: &Path) -> Result<Self> {
         let catalog = Self::of(Kv::open_beside(path, scratch, Purpose::Metadata)?)?;
         match catalog.format()? {
-            FORMAT_VERSION..=FORMAT_ALTERED => Ok(catalog),
+            FORMAT_VERSION..=FORMAT_LATEST => Ok(catalog),
             format if format < FORMAT_VERSION => Err(StorageError::EarlierFormat { format }),
             format => Err(StorageError::LaterFormat {
                 format,
-                known: FORMAT_ALTERED,
+                known: FORMAT_LATEST,
             }),
         }
     }
@@ -337,10 +334,26 @@ impl Catalog {
     pub fn databases(&self) -> Result<Vec<Database>> {
         let mut databases = Vec::new();
         self.kv.scan_prefix(&[DATABASE], |_, value| {
-            databases.push(decode("a database", value)?);
+            databases.push(decode::<Database>("a database", value)?);
             Ok(())
         })?;
+        for database in &mut databases {
+            let prefix = database_key(RENAME, database.stored_name());
+            self.kv.scan_prefix(&prefix, |_, value| {
+                database.measurement_names.push(decode("a rename", value)?);
+                Ok(())
+            })?;
+        }
         Ok(databases)
+    }
+
+    /// The stored state of the wall clock, which earlier versions did not keep.
+    ///
+    /// # Errors
+    /// When the record cannot be read.
+    pub fn clock(&self) -> Result<Option<ClockRecord>> {
+        let record = self.kv.get(&[CLOCK])?;
+        record.map(|value| decode("the clock", &value)).transpose()
     }
 
     /// The users in the order in which they were created.
@@ -408,49 +421,5 @@ impl Catalog {
                 ..FileEntry::default()
             })
         })
-    }
-
-    /// Converts records of an earlier version to the current format, which that version can no longer read.
-    /// `log_position` is the last entry of the WAL.
-    ///
-    /// # Errors
-    /// When the records come from a later version, are damaged or cannot be written.
-    pub fn upgrade(&self, log_position: u64) -> Result<()> {
-        match self.format()? {
-            FORMAT_VERSION..=FORMAT_ALTERED => return Ok(()),
-            1 => {}
-            format => {
-                return Err(StorageError::LaterFormat {
-                    format,
-                    known: FORMAT_ALTERED,
-                });
-            }
-        }
-        let mut tombstones = Vec::new();
-        let mut changes = CatalogTransaction::default();
-        self.kv.scan_prefix(&[TOMBSTONE], |key, value| {
-            let (table, _) = split_table_key(key).ok_or_else(|| cut_off("a delete"))?;
-            let old: TombstoneOfTable = decode(&table.measurement, value)?;
-            tombstones.push((table, old));
-            changes.batch.delete(key);
-            Ok(())
-        })?;
-        tombstones.sort_by_key(|(_, old)| old.version);
-        for (seq, (table, old)) in (1..).zip(tombstones) {
-            let tombstone = Tombstone {
-                version: old.version,
-                policy: Some(table.policy),
-                measurements: MeasurementScope::One(table.measurement),
-                renamed: BTreeMap::new(),
-                series: old.series,
-                min_time: old.min_time,
-                max_time: old.max_time,
-                seq,
-                log_position,
-            };
-            changes.tombstone(&table.database, &tombstone);
-        }
-        changes.batch.put([FORMAT], encode(&FORMAT_VERSION));
-        self.commit(changes)
     }
 }

@@ -20,6 +20,7 @@ use std::sync::Arc;
 use crate::catalog::CatalogTransaction;
 use crate::catalog::applied::{Applied, AppliedResult};
 use crate::catalog::database::Database;
+use crate::catalog::pin::DatabasePin;
 use crate::clock::Version;
 use crate::error::Result;
 use crate::state::EngineState;
@@ -32,12 +33,17 @@ pub(crate) struct Order<'a> {
     pub version: Option<Version>,
     /// The entry of the cluster's order, and its result.
     pub entry: Option<(&'a Applied, &'a AppliedResult)>,
+    /// The change is refused unless these names still denote the same databases.
+    pub pins: &'a [DatabasePin],
 }
 
 impl Order<'_> {
     /// Commits the changes together with the record of the entry. Runs under the lock of the positions, so no write
     /// gets the new schema index before the schema is in place.
     pub fn commit(&self, state: &EngineState, mut changes: CatalogTransaction) -> Result<()> {
+        for pin in self.pins {
+            state.schema.read().check_pin(pin)?;
+        }
         if let Some((applied, result)) = self.entry {
             changes.applied(applied);
             changes.applied_result(result);
@@ -62,7 +68,7 @@ fn save_with(
     database: Database,
     mut changes: CatalogTransaction,
 ) -> Result<()> {
-    changes.database(&database);
+    changes.update_database(&database);
     order.commit(state, changes)?;
     state.schema.write().set_database(database);
     Ok(())

@@ -17,7 +17,7 @@ pub use feed::{FeedPosition, OwnEntries};
 pub use listing::{Day, FileList};
 pub use replicate::{ReplicateRequest, Replicated};
 pub use status::{Contents, EngineStatus};
-pub use write::WriteRequest;
+pub use write::{WriteOptions, WriteRequest};
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -182,7 +182,10 @@ impl Engine {
         name: &TableName,
         time: (i64, i64),
     ) -> Result<Option<ReadView>> {
-        self.view_from(name, time, |policy| self.state.held_since(policy))
+        let now_ns = self.state.clock.now_ns();
+        self.view_from(name, time, |policy| {
+            self.state.retained_since(policy, now_ns)
+        })
     }
 
     fn view_from(
@@ -217,6 +220,8 @@ impl Engine {
     /// # Errors
     /// When a file or the catalog cannot be written; nothing is lost then.
     pub fn flush(&self) -> Result<()> {
+        // A shutdown flushes, and the next start could not tell a jump since the last check from downtime.
+        self.state.check_clock();
         flush_all(&self.state)
     }
 
@@ -259,15 +264,13 @@ impl Engine {
     /// from disk.
     #[must_use]
     pub fn doubts_clock(&self) -> bool {
-        self.state.retention.trust.is_doubted()
+        self.state.retention.is_suspended()
     }
 
     /// Accepts the current time of the wall clock as right.
     pub fn confirm_clock(&self) {
-        let state = &self.state;
-        let now_ns = state.clock.now_ns();
-        state.retention.trust.confirm(now_ns, state.monotonic.now());
-        state.retention.signal.call();
+        self.state.confirm_clock();
+        self.state.retention.signal.call();
     }
 
     /// Waits until the series index reflects all deletes that were made before the call, at most for `DELETES_WAIT`.

@@ -40,6 +40,12 @@ pub enum StorageError {
     DatabaseExists(String),
     #[error("measurement {0:?} was renamed meanwhile: SHOW MEASUREMENTS lists the current names")]
     RenamedMeanwhile(String),
+    #[error("database {0:?} was renamed or dropped during the request: try again")]
+    DatabaseReplaced(String),
+    #[error(
+        "database {database:?} has {limit} old names whose writes are forwarded: free some with DROP DATABASE"
+    )]
+    TooManyOldNames { database: String, limit: usize },
     #[error("a continuous query that uses this name was changed meanwhile: try again")]
     QueryChanged,
     #[error(
@@ -154,6 +160,8 @@ impl StorageError {
             StorageError::InvalidPolicy(_) => Some("invalid_policy"),
             StorageError::DatabaseExists(_) => Some("database_exists"),
             StorageError::RenamedMeanwhile(_) => Some("renamed_meanwhile"),
+            StorageError::DatabaseReplaced(_) => Some("database_replaced"),
+            StorageError::TooManyOldNames { .. } => Some("too_many_old_names"),
             StorageError::QueryChanged => Some("query_changed"),
             StorageError::TooManyRenames { .. } => Some("too_many_renames"),
             StorageError::Regex { .. } => Some("invalid_regex"),

@@ -52,6 +52,7 @@ pub use catalog::change::{
 pub use catalog::database::{Database, Policy, PolicyChange, shard_duration_for, shard_group};
 pub use catalog::file::{FileEntry, tag_column};
 pub use catalog::names::{MeasurementNames, Rename};
+pub use catalog::pin::DatabasePin;
 pub use catalog::record::{
     Backfill, BackfillProgress, BackfillRange, BackfillState, ColumnDef, ContinuousQuery,
     DeclaredType, LastRun, MeasurementScope, Privilege, SeriesPredicate, Subscription, TableName,
@@ -65,7 +66,7 @@ pub use digest::{Digest, HOUR_NS};
 pub use disk::DiskFull;
 pub use engine::{
     ComparedTable, Contents, Day, Engine, EngineStatus, Environment, FeedPosition, FileList,
-    OwnEntries, ReplicateRequest, Replicated, WriteRequest,
+    OwnEntries, ReplicateRequest, Replicated, WriteOptions, WriteRequest,
 };
 pub use error::{Result, StorageError};
 pub use files::{Answer, FileHandle, Remote};
@@ -88,4 +89,5 @@ pub use table::Table;
 pub use table::schema::Schema;
 pub use wal::{Gap, LogPosition, LogWatermark, Origin, Watermark};
 pub use write::group_commit::WriteReport;
+pub use write::target::OldNames;
 pub use write::validate::Rejected;

@@ -60,8 +60,8 @@ pub(crate) fn sweep(state: &EngineState, garbage: &HashSet<String>) -> Result<()
     Ok(())
 }
 
-fn now(state: &EngineState) -> SystemTime {
-    let since = Duration::from_nanos(u64::try_from(state.clock.now_ns()).unwrap_or(0));
+fn system_time(time_ns: i64) -> SystemTime {
+    let since = Duration::from_nanos(u64::try_from(time_ns).unwrap_or(0));
     SystemTime::UNIX_EPOCH + since
 }
 
@@ -72,7 +72,7 @@ fn put_aside(state: &EngineState, store: &LocalStore, path: &str) -> Result<Stri
     File::options()
         .write(true)
         .open(&from)
-        .and_then(|file| file.set_modified(now(state)))
+        .and_then(|file| file.set_modified(system_time(state.clock.now_ns())))
         .and_then(|()| std::fs::rename(&from, to))
         .map_err(|error| StorageError::io("cannot put aside file", from, error))?;
     Ok(aside)
@@ -84,11 +84,13 @@ fn put_aside(state: &EngineState, store: &LocalStore, path: &str) -> Result<Stri
 /// When a file cannot be removed.
 pub(crate) fn expire(state: &EngineState) -> Result<()> {
     let mut orphans = state.inventory.orphans.lock();
-    let trust = &state.retention.trust;
-    if orphans.is_empty() || !trust.is_trusted(state.clock.now_ns(), state.monotonic.now()) {
+    if orphans.is_empty() {
         return Ok(());
     }
-    let (store, now) = (state.data.store(), now(state));
+    let Some(now) = state.expiry_time_ns().map(system_time) else {
+        return Ok(());
+    };
+    let store = state.data.store();
     let is_over = |path: &String| {
         let written = std::fs::metadata(store.path(path)).and_then(|found| found.modified());
         written.is_ok_and(|written| now.duration_since(written).is_ok_and(|age| age >= KEPT))

@@ -1,6 +1,7 @@
 //! Sorted rows of one measurement: the form of all points in memory, from a written batch to the rows that a merge
 //! passes to the file writer.
 
+use std::borrow::Cow;
 use std::ops::Range;
 
 use arrow_array::{Array, ArrayRef, UInt32Array};
@@ -106,6 +107,28 @@ impl Rows {
             .binary_search_by_key(&id, |column| column.id)
             .ok()
             .map(|at| &self.columns[at])
+    }
+
+    /// The wanted columns or all, in the order of their numbers.
+    pub(crate) fn select_columns(
+        &self,
+        wanted: Option<&[ColumnId]>,
+    ) -> impl Iterator<Item = &Column> {
+        let wanted: Option<Cow<'_, [ColumnId]>> = wanted.map(|ids| {
+            let mut ids = Cow::Borrowed(ids);
+            if !ids.is_sorted() {
+                ids.to_mut().sort_unstable();
+            }
+            ids
+        });
+        let is_wanted = move |id| {
+            wanted
+                .as_ref()
+                .is_none_or(|ids| ids.binary_search(&id).is_ok())
+        };
+        self.columns
+            .iter()
+            .filter(move |column| is_wanted(column.id))
     }
 
     /// The lowest and highest version of any value.
@@ -220,10 +243,7 @@ impl Rows {
     }
 
     fn slice(&self, range: Range<usize>, wanted: Option<&[ColumnId]>) -> Rows {
-        let columns = self.columns.iter().filter_map(|column| {
-            if wanted.is_some_and(|wanted| !wanted.contains(&column.id)) {
-                return None;
-            }
+        let columns = self.select_columns(wanted).filter_map(|column| {
             let values = column.values.slice(range.start, range.len());
             if values.null_count() == values.len() && !values.is_empty() {
                 return None;
@@ -255,8 +275,7 @@ impl Rows {
         let pick = |versions: &Vec<Version>| -> Vec<Version> {
             places.iter().map(|row| versions[*row as usize]).collect()
         };
-        let is_wanted = |column: &&Column| wanted.is_none_or(|wanted| wanted.contains(&column.id));
-        let columns = self.columns.iter().filter(is_wanted).filter_map(|column| {
+        let columns = self.select_columns(wanted).filter_map(|column| {
             // `take` fails only for places outside of the array, and these are inside.
             let values = take(&column.values, &indices, None).ok()?;
             (values.null_count() < values.len()).then(|| Column {

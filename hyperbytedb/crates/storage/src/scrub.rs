@@ -97,6 +97,7 @@ mod tests {
             batch: decode(b"m v=1 1\nm v=2 2", &DecodeOptions::default()).batch,
             origin: Origin::Local,
             returns_stored: false,
+            options: Default::default(),
         });
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         let runtime = runtime.enable_time().build().unwrap();

@@ -13,7 +13,6 @@ use crate::catalog::database::Policy;
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::TableName;
 use crate::catalog::{Catalog, Identity, Position};
-use crate::clock::trust::ClockTrust;
 use crate::clock::{HybridClock, MonotonicClock, Version};
 use crate::config::EngineConfig;
 use crate::disk::Disks;
@@ -50,21 +49,14 @@ mod deletes;
 mod flush;
 mod inventory;
 mod replication;
+mod retention;
 
 pub(crate) use compaction::Compaction;
 pub(crate) use deletes::{Deletes, Unsettled, Watched};
 pub(crate) use flush::Flush;
 pub(crate) use inventory::Inventory;
 pub(crate) use replication::{OwnFeed, Replication};
-
-/// The state of the thread that removes expired files.
-#[derive(Default)]
-pub(crate) struct Retention {
-    pub signal: Signal,
-    /// Held during each search through all files.
-    pub running: Mutex<()>,
-    pub trust: ClockTrust,
-}
+pub(crate) use retention::Retention;
 
 /// Nanoseconds that points are kept beyond the time promised to continuous queries when they are planned. A query that
 /// runs past the end of a partition still finds all points it was planned for.
@@ -190,17 +182,12 @@ impl EngineState {
         if policy.duration_ns == 0 {
             return None;
         }
-        let now_ns = self.clock.now_ns();
-        let is_trusted = self
-            .retention
-            .trust
-            .is_trusted(now_ns, self.monotonic.now());
-        is_trusted.then(|| self.held_since(policy))
+        Some(self.retained_since(policy, self.expiry_time_ns()?))
     }
 
-    /// The earliest time at which continuous queries find points of a policy, in nanoseconds since 1970.
-    pub fn held_since(&self, policy: &Policy) -> i64 {
-        let planned_ns = self.clock.now_ns().saturating_sub(PLANNED_NS);
+    /// The earliest time at which continuous queries find points of a policy at `now_ns`, in nanoseconds since 1970.
+    pub fn retained_since(&self, policy: &Policy, now_ns: i64) -> i64 {
+        let planned_ns = now_ns.saturating_sub(PLANNED_NS);
         policy.kept_since(planned_ns, self.config.layout.partition_ns)
     }
 

@@ -42,6 +42,7 @@ pub async fn found(node: &Arc<Node>, directory: &Path, log: &LogStore) -> Result
     let membership = Membership::new(vec![[raft_id].into()], BTreeMap::from([(raft_id, member)]));
     let cluster_id = [node.random.next(), node.random.next()].map(u64::to_be_bytes);
     let named = Change {
+        pins: Vec::new(),
         kind: Some(Kind::SetClusterId(SetClusterId {
             cluster_id: cluster_id.concat().into(),
             replaces: state.cluster_id,

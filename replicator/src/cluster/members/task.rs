@@ -106,6 +106,7 @@ async fn name_cluster(node: &Arc<Node>) {
     let mut cluster_id = node.random.next().to_be_bytes().to_vec();
     cluster_id.extend_from_slice(&node.random.next().to_be_bytes());
     let change = Change {
+        pins: Vec::new(),
         kind: Some(Kind::SetClusterId(SetClusterId {
             cluster_id: cluster_id.into(),
             ..SetClusterId::default()

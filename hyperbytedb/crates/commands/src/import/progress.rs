@@ -26,6 +26,13 @@ pub struct Mark {
     pub place: Place,
     pub database: Option<String>,
     pub policy: Option<String>,
+    /// The database in the file that `--db` stands in for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<String>,
+    /// True if `--db` has supplied the database of points that preceded every `# CONTEXT-DATABASE`. It is then only a
+    /// default, and later points go where the file says.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub used_default: bool,
 }
 
 /// Identifies a file, to detect that another one has taken its place.
@@ -128,6 +135,8 @@ mod tests {
 
     fn mark(offset: u64) -> Mark {
         Mark {
+            source: None,
+            used_default: false,
             place: Place { offset, line: 1 },
             ..Mark::default()
         }

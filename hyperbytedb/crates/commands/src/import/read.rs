@@ -10,6 +10,7 @@ use super::super::progress::Progress as Shown;
 use super::lines::{Piece, Pieces};
 use super::order::Order;
 use super::progress::Mark;
+use super::redirect::{Redirect, RedirectError};
 use super::send::{Batch, Line, Shared};
 use super::statements::execute;
 use super::{Import, Notes};
@@ -109,6 +110,7 @@ pub fn read_all(
 
 impl Reader<'_> {
     fn point(&mut self, number: u64, start: usize) -> Result<(), Failed> {
+        self.at.used_default |= self.at.source.is_none();
         self.order.take(&self.text[start..]);
         let end = self.text.len();
         self.lines.push(Line { end, number });
@@ -129,13 +131,7 @@ impl Reader<'_> {
                 let text = format!("# {statement}\n");
                 self.shared.refuse(reason, number, 1, text.as_bytes())?;
             }
-            Piece::Statement(statement) => match execute(&mut self.session, &statement) {
-                Err(ConnectionError::Refused(reason)) => {
-                    warn(&format!("line {number}: {reason}"));
-                    self.undone.statements += 1;
-                }
-                other => other?,
-            },
+            Piece::Statement(statement) => self.run_statement(number, &statement)?,
             Piece::Comment(text) => self.note(&text)?,
         }
         Ok(())
@@ -161,11 +157,38 @@ impl Reader<'_> {
             return Ok(());
         }
         self.hand_on()?;
-        let name = Some(name.trim().to_string());
-        match is_policy {
-            true => self.at.policy = name,
-            false => (self.at.database, self.at.policy) = (name, None),
+        let name = name.trim();
+        if is_policy {
+            self.at.policy = Some(name.to_string());
+            return Ok(());
         }
+        let database = match self.redirect() {
+            Some(mut redirect) => redirect.database(name)?,
+            None => name.to_string(),
+        };
+        (self.at.database, self.at.policy) = (Some(database), None);
+        Ok(())
+    }
+
+    /// `None` if points go where the file says.
+    fn redirect(&mut self) -> Option<Redirect<'_>> {
+        let target = self.import.database.as_deref()?;
+        let source = &mut self.at.source;
+        (!self.at.used_default).then_some(Redirect { target, source })
+    }
+
+    fn run_statement(&mut self, number: u64, text: &str) -> Result<(), Failed> {
+        let redirected = match self.redirect() {
+            Some(mut redirect) => redirect.statements(text),
+            None => Ok(text.to_string()),
+        };
+        let reason = match redirected.map(|text| execute(&mut self.session, &text)) {
+            Ok(Err(ConnectionError::Refused(reason))) => reason,
+            Err(skipped @ RedirectError::Statement(_)) => skipped.to_string(),
+            other => return Ok(other??),
+        };
+        warn(&format!("line {number}: {reason}"));
+        self.undone.statements += 1;
         Ok(())
     }
 
@@ -181,6 +204,10 @@ impl Reader<'_> {
             encode_parameter(database),
             encode_parameter(&self.import.precision)
         );
+        // `write` is an ordinary client. An import brings old points, which must not overwrite renamed ones.
+        if self.import.notes == Notes::Followed {
+            path.push_str("&forward=false");
+        }
         if let Some(policy) = &self.at.policy {
             path.push_str(&format!("&rp={}", encode_parameter(policy)));
         }

@@ -11,6 +11,9 @@ pub enum Forbidden {
     /// Nothing is allowed before an admin exists.
     #[error("error authorizing query: create admin user first or disable authentication")]
     NoAdmin,
+    /// The request began before there was an admin.
+    #[error("error authorizing query: an admin user was created meanwhile: log in")]
+    AdminCreated,
     #[error(
         "error authorizing query: {user} not authorized to execute statement '{statement}', requires {right}"
     )]
@@ -40,34 +43,40 @@ pub enum Forbidden {
 /// # Errors
 /// When a privilege is missing. The error names the first one.
 pub fn authorize(identity: &Identity, query: &Query, database: &str) -> Result<(), Forbidden> {
-    let person = match identity {
-        Identity::Server => return Ok(()),
-        Identity::Person(person) => person,
-        Identity::Nobody => {
-            return match query.statements.first() {
-                Some(Statement::CreateUser(create)) if create.admin => Ok(()),
-                _ => Err(Forbidden::NoAdmin),
-            };
+    let mut statements = query.statements.iter();
+    match identity {
+        Identity::Server => Ok(()),
+        Identity::Person(_) => {
+            statements.try_for_each(|statement| authorize_statement(identity, statement, database))
         }
-    };
-    for statement in &query.statements {
-        for need in needs_of(statement, database) {
-            let (held, right) = match &need {
-                Need::Admin => (identity.is_admin(), "admin privilege".to_string()),
-                Need::Read(name) => (identity.reads(name), format!("READ on {name}")),
-                Need::Write(name) => (identity.writes(name), format!("WRITE on {name}")),
-                Need::All(name) => (
-                    identity.reads(name) && identity.writes(name),
-                    format!("ALL on {name}"),
-                ),
-            };
-            if !held {
-                return Err(Forbidden::Statement {
-                    user: person.name.clone(),
-                    statement: statement.to_string(),
-                    right,
-                });
-            }
+        Identity::Nobody => match statements.next() {
+            Some(Statement::CreateUser(create)) if create.admin => Ok(()),
+            _ => Err(Forbidden::NoAdmin),
+        },
+    }
+}
+
+pub(super) fn authorize_statement(
+    identity: &Identity,
+    statement: &Statement,
+    database: &str,
+) -> Result<(), Forbidden> {
+    for need in needs_of(statement, database) {
+        let (is_granted, right) = match &need {
+            Need::Admin => (identity.is_admin(), "admin privilege".to_string()),
+            Need::Read(name) => (identity.reads(name), format!("READ on {name}")),
+            Need::Write(name) => (identity.writes(name), format!("WRITE on {name}")),
+            Need::All(name) => (
+                identity.reads(name) && identity.writes(name),
+                format!("ALL on {name}"),
+            ),
+        };
+        if !is_granted {
+            return Err(Forbidden::Statement {
+                user: identity.name().unwrap_or_default().to_string(),
+                statement: statement.to_string(),
+                right,
+            });
         }
     }
     Ok(())

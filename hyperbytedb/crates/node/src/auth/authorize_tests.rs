@@ -13,6 +13,7 @@ use crate::auth::Person;
 fn person(admin: bool, privileges: &[(&str, Privilege)]) -> Identity {
     let privileges = privileges.iter().map(|(name, p)| ((*name).to_string(), *p));
     Identity::Person(Arc::new(Person {
+        created: storage::Version::ZERO,
         name: "me".into(),
         admin,
         privileges: privileges.collect(),
@@ -189,6 +190,7 @@ proptest! {
         let privileges: BTreeMap<String, Privilege> =
             grants.iter().map(|(db, n)| (format!("d{db}"), privilege(n))).collect();
         let identity = Identity::Person(Arc::new(Person {
+created: storage::Version::ZERO,
             name: "me".into(),
             admin: false,
             privileges,

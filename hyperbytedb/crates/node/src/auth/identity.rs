@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use query::context::Sees;
-use storage::{Privilege, User};
+use storage::{Privilege, Schema, User, Version};
 
 /// A user with the privileges at the time of the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -12,6 +12,8 @@ pub struct Person {
     pub name: String,
     pub admin: bool,
     pub privileges: BTreeMap<String, Privilege>,
+    /// Tells the user from a later one with the same name.
+    pub created: Version,
 }
 
 impl From<&User> for Person {
@@ -20,6 +22,7 @@ impl From<&User> for Person {
             name: user.name.clone(),
             admin: user.admin,
             privileges: user.privileges.clone(),
+            created: user.created,
         }
     }
 }
@@ -36,6 +39,27 @@ pub enum Identity {
 }
 
 impl Identity {
+    /// The same user with the privileges of now. Privileges are kept by the names of databases, so a copy from the head
+    /// of a request may refer to other databases by the time that the request is executed.
+    #[must_use]
+    pub fn refreshed(&self, schema: &Schema) -> Self {
+        let Identity::Person(person) = self else {
+            return self.clone();
+        };
+        let user = schema.user(&person.name).ok();
+        Identity::Person(match user.filter(|user| user.created == person.created) {
+            Some(user) if (user.admin, &user.privileges) == (person.admin, &person.privileges) => {
+                person.clone()
+            }
+            Some(user) => Arc::new(Person::from(user)),
+            None => Arc::new(Person {
+                admin: false,
+                privileges: BTreeMap::new(),
+                ..Person::clone(person)
+            }),
+        })
+    }
+
     #[must_use]
     pub fn is_admin(&self) -> bool {
         match self {

@@ -70,3 +70,19 @@ fn name_change(name: v1::NameChange) -> NameChange {
         queries: name.queries.into_iter().map(edit).collect(),
     }
 }
+
+pub fn encode_pin(pin: &storage::DatabasePin) -> v1::DatabasePin {
+    v1::DatabasePin {
+        name: pin.name.clone(),
+        stored_name: pin.stored_name.clone(),
+        created: pin.created.0,
+    }
+}
+
+pub fn decode_pin(pin: &v1::DatabasePin) -> storage::DatabasePin {
+    storage::DatabasePin {
+        name: pin.name.clone(),
+        stored_name: pin.stored_name.clone(),
+        created: storage::Version(pin.created),
+    }
+}

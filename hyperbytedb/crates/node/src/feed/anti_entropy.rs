@@ -202,6 +202,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let engine = Engine::open(EngineConfig::in_directory(directory.path())).unwrap();
         let purge = OrderedEntry {
+            pins: Vec::new(),
             index: 1,
             term: 1,
             leader: 1,

@@ -8,6 +8,7 @@ use proto::{ClusterError, ErrorCode};
 use storage::{Change, Engine, OrderedContent, OrderedEntry, Refusal, Version};
 use tonic::Status;
 
+use super::alter_message::decode_pin;
 use super::change_message::of_message;
 use super::cluster::Cluster;
 use super::convert::{of_text, storage_error, to_text};
@@ -30,6 +31,10 @@ fn apply_one(cluster: &Cluster, entry: LogEntry) -> Result<ApplyResult, Status> 
         .at
         .ok_or_else(|| Status::invalid_argument("an entry without its place"))?;
     follows(engine.applied().index, at.index)?;
+    let pins = match &entry.payload {
+        Some(Payload::Change(change)) => change.pins.iter().map(decode_pin).collect(),
+        _ => Vec::new(),
+    };
     let (content, refused) = content_of(engine, entry.payload)?;
     let dropped = dropped_name(&content);
     let ordered = OrderedEntry {
@@ -39,6 +44,7 @@ fn apply_one(cluster: &Cluster, entry: LogEntry) -> Result<ApplyResult, Status> 
         request_id: hex(&entry.request_id),
         version: Version(entry.version),
         content,
+        pins,
     };
     let outcome = engine.apply(&ordered).map_err(|error| {
         tracing::error!(%error, index = at.index, "cannot apply a schema change now");
@@ -186,7 +192,10 @@ mod tests {
                 leader: 1,
             }),
             request_id: vec![index as u8; 16].into(),
-            payload: Some(Payload::Change(proto::v1::Change { kind })),
+            payload: Some(Payload::Change(proto::v1::Change {
+                pins: Vec::new(),
+                kind,
+            })),
             ..LogEntry::default()
         };
         let request = ApplyRequest {

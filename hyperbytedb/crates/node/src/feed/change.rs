@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use proto::v1::ProposeRequest;
+use proto::v1::{self, ProposeRequest};
 use query::error::QueryError;
-use storage::{Change, Engine, MeasurementScope, Schema, Version};
+use storage::{Change, DatabasePin, Engine, MeasurementScope, Schema, Version};
 
+use super::alter_message::encode_pin;
 use super::change_message::to_message;
 use super::cluster::Cluster;
 use super::error::FeedError;
@@ -21,30 +22,51 @@ const OF_CLUSTER: &str = "this node belongs to a cluster, which changes the sche
                           without the others, make it a cluster of its own (hyperbytedb-replicator \
                           --force-new-cluster)";
 
-/// Applies schema changes.
+/// Applies schema changes: on this node if it is standalone, otherwise on all nodes of its cluster in the same order.
 #[derive(Clone)]
-pub enum Changes {
-    /// On this standalone node.
-    Alone(Arc<Engine>),
-    /// On all nodes of a cluster, in the same order.
-    Ordered(Arc<Cluster>),
+pub struct Changes {
+    engine: Arc<Engine>,
+    cluster: Option<Arc<Cluster>>,
+    pins: Vec<DatabasePin>,
+}
+
+/// Runs a future from a thread that may block.
+fn block_on<T>(future: impl Future<Output = T>) -> T {
+    let runtime = tokio::runtime::Handle::current();
+    tokio::task::block_in_place(|| runtime.block_on(future))
 }
 
 impl Changes {
+    /// `cluster` is `None` for a standalone node.
+    #[must_use]
+    pub fn new(engine: Arc<Engine>, cluster: Option<Arc<Cluster>>) -> Self {
+        Self {
+            engine,
+            cluster,
+            pins: Vec::new(),
+        }
+    }
+
+    /// Returns a copy whose changes are refused unless some names still denote the pinned databases.
+    #[must_use]
+    pub fn pinned(&self, pins: &[DatabasePin]) -> Self {
+        Self {
+            pins: pins.to_vec(),
+            ..self.clone()
+        }
+    }
+
     /// Applies a change. When this returns, this node has applied it. Blocks the calling thread.
     ///
     /// # Errors
     /// When the schema refuses the change, or the cluster cannot agree on it now.
     pub fn make(&self, change: &Change) -> Result<(), FeedError> {
-        match self {
-            Changes::Alone(engine) if engine.applied().cluster_id.is_some() => {
+        match &self.cluster {
+            Some(cluster) => block_on(cluster.propose(change, &self.pins)),
+            None if self.engine.applied().cluster_id.is_some() => {
                 Err(FeedError::Refused(OF_CLUSTER.to_string()))
             }
-            Changes::Alone(engine) => Ok(engine.change(change)?),
-            Changes::Ordered(cluster) => {
-                let runtime = tokio::runtime::Handle::current();
-                tokio::task::block_in_place(|| runtime.block_on(cluster.propose(change)))
-            }
+            None => Ok(self.engine.change_pinned(change, &self.pins)?),
         }
     }
 
@@ -54,10 +76,8 @@ impl Changes {
     /// # Errors
     /// When the node is syncing.
     pub fn check_whole(&self) -> Result<(), FeedError> {
-        match self {
-            Changes::Ordered(cluster)
-                if !cluster.config.read_while_syncing && cluster.engine.is_syncing() =>
-            {
+        match &self.cluster {
+            Some(cluster) if !cluster.config.read_while_syncing && self.engine.is_syncing() => {
                 Err(FeedError::Syncing {
                     percent: cluster.progress.borrow().synced_percent,
                 })
@@ -71,11 +91,10 @@ impl Changes {
     /// # Errors
     /// When the cluster does not answer.
     pub fn catch_up(&self) -> Result<(), FeedError> {
-        let Changes::Ordered(cluster) = self else {
-            return Ok(());
-        };
-        let runtime = tokio::runtime::Handle::current();
-        tokio::task::block_in_place(|| runtime.block_on(cluster.catch_up()))
+        match &self.cluster {
+            Some(cluster) => block_on(cluster.catch_up()),
+            None => Ok(()),
+        }
     }
 
     /// Looks up the objects that a change refers to. If one is missing, another node may have just created it, so this
@@ -87,16 +106,18 @@ impl Changes {
         &self,
         look: impl Fn(&Schema) -> Result<T, QueryError>,
     ) -> Result<T, QueryError> {
-        match self {
-            Changes::Alone(engine) => engine.with_schema(look),
-            Changes::Ordered(cluster) => match cluster.engine.with_schema(&look) {
-                Ok(found) => Ok(found),
-                Err(_) => {
-                    self.catch_up()?;
-                    cluster.engine.with_schema(look)
-                }
-            },
-        }
+        let look = |schema: &Schema| {
+            self.pins.iter().try_for_each(|pin| schema.check_pin(pin))?;
+            look(schema)
+        };
+        let Some(cluster) = &self.cluster else {
+            return self.engine.with_schema(look);
+        };
+        block_on(cluster.wait_for_first_catch_up());
+        self.engine.with_schema(look).or_else(|_| {
+            self.catch_up()?;
+            self.engine.with_schema(look)
+        })
     }
 }
 
@@ -105,13 +126,16 @@ impl Cluster {
     ///
     /// # Errors
     /// Like [`Changes::make`].
-    pub async fn propose(&self, change: &Change) -> Result<(), FeedError> {
+    pub async fn propose(&self, change: &Change, pins: &[DatabasePin]) -> Result<(), FeedError> {
         self.wait_for_time().await;
         let request_id = uuid::Uuid::new_v4().into_bytes().to_vec();
         let mut request = tonic::Request::new(ProposeRequest {
             request_id: request_id.into(),
             version: self.version_of(change).0,
-            change: Some(to_message(change)?),
+            change: Some(v1::Change {
+                pins: pins.iter().map(encode_pin).collect(),
+                ..to_message(change)?
+            }),
             everywhere: self.is_for_all(change),
         });
         request.set_timeout(CALL_TIMEOUT);

@@ -96,7 +96,10 @@ pub(super) fn to_message(change: &Change) -> Result<v1::Change, FeedError> {
             name,
         }),
     };
-    Ok(v1::Change { kind: Some(kind) })
+    Ok(v1::Change {
+        pins: Vec::new(),
+        kind: Some(kind),
+    })
 }
 
 fn database_message(name: String, policy: Option<(String, PolicyChange)>) -> Kind {

@@ -19,11 +19,19 @@ pub async fn take(
     cluster: &Arc<Cluster>,
     mut updates: Streaming<ProgressUpdate>,
 ) -> Result<(), Status> {
-    while let Some(update) = updates.message().await? {
-        update.check().map_err(Status::from)?;
-        take_one(cluster, update).await?;
+    let reports = async {
+        while let Some(update) = updates.message().await? {
+            update.check().map_err(Status::from)?;
+            take_one(cluster, update).await?;
+        }
+        Ok(())
+    };
+    let mut reports = std::pin::pin!(reports);
+    // The stream shows that the replicator is up, so the cluster can be asked now.
+    tokio::select! {
+        ended = &mut reports => ended,
+        () = cluster.catch_up_after_start() => reports.await,
     }
-    Ok(())
 }
 
 async fn take_one(cluster: &Arc<Cluster>, update: ProgressUpdate) -> Result<(), Status> {

@@ -1,9 +1,11 @@
 //! Linearizable reads of the schema, which see every change that was committed before them.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use proto::v1::ReadIndexRequest;
+use tokio::sync::SetOnce;
 
 use super::cluster::Cluster;
 use super::error::FeedError;
@@ -14,12 +16,20 @@ const ROUND_EACH: Duration = Duration::from_millis(50);
 const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time limit for this node to apply the committed changes.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long requests wait for the first catch-up after a start. A node that is cut off must still accept writes.
+const FIRST_CATCH_UP_WAIT: Duration = Duration::from_secs(5);
+/// The pause between attempts of the first catch-up.
+const FIRST_CATCH_UP_RETRY: Duration = Duration::from_millis(100);
 
 /// Batches concurrent reads into shared rounds.
 #[derive(Default)]
 pub struct ReadIndexRounds {
     begun: AtomicU64,
     last: tokio::sync::Mutex<Option<Round>>,
+    /// Set by the first catch-up after the start.
+    has_caught_up: SetOnce<()>,
+    /// Until when requests wait for that, counted from the first one that had to.
+    wait_deadline: OnceLock<Instant>,
 }
 
 struct Round {
@@ -40,10 +50,37 @@ impl Cluster {
         let mut applied = self.engine.watch_applied();
         let reached = applied.wait_for(|applied| *applied >= index);
         match tokio::time::timeout(APPLY_TIMEOUT, reached).await {
-            Ok(Ok(_)) => Ok(()),
+            Ok(Ok(_)) => {
+                let _is_first = self.read_index.has_caught_up.set(());
+                Ok(())
+            }
             _ => Err(FeedError::Unavailable(format!(
                 "this node has not applied the schema up to {index} yet; try again"
             ))),
+        }
+    }
+
+    /// Tries to catch up until this has succeeded once since the start.
+    pub(super) async fn catch_up_after_start(&self) {
+        while !self.read_index.has_caught_up.initialized() && self.catch_up().await.is_err() {
+            tokio::time::sleep(FIRST_CATCH_UP_RETRY).await;
+        }
+    }
+
+    /// Waits a while until this node knows the changes that were acknowledged while it was down. It would otherwise
+    /// store points under a name that a rename has given to another measurement.
+    pub async fn wait_for_first_catch_up(&self) {
+        let rounds = &self.read_index;
+        if rounds.has_caught_up.initialized() {
+            return;
+        }
+        let deadline = *rounds
+            .wait_deadline
+            .get_or_init(|| Instant::now() + FIRST_CATCH_UP_WAIT);
+        if Instant::now() < deadline {
+            let caught_up = tokio::time::timeout_at(deadline.into(), rounds.has_caught_up.wait());
+            // After the timeout, the node goes by the schema that it has.
+            let _timed_out = Box::pin(caught_up).await;
         }
     }
 

@@ -13,6 +13,7 @@ use super::messages::{
     TimeSeries,
 };
 use super::{NAME_LABEL, PrometheusError, VALUE_FIELD};
+use crate::auth::Identity;
 use crate::statements::QueryService;
 
 /// The maximum number of samples in a response, which is Prometheus' own limit for a remote read.
@@ -24,6 +25,7 @@ const SAMPLES_MAX: usize = 50_000_000;
 /// When a matcher is invalid or a query fails.
 pub fn answer(
     request: &ReadRequest,
+    identity: &Identity,
     database: &str,
     policy: Option<&str>,
     service: &QueryService,
@@ -34,7 +36,7 @@ pub fn answer(
         let select = select_of(query, database, policy)?;
         let mut timeseries: Vec<TimeSeries> = Vec::new();
         let mut last: Option<SeriesChunk> = None;
-        service.select(&select, database, &mut |chunk| {
+        service.select(&select, identity, database, &mut |chunk| {
             samples += chunk.rows();
             if samples > SAMPLES_MAX {
                 return Err(QueryError::Invalid(format!(

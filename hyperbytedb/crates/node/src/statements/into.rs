@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use arrow_array::{Array, Int64Array};
 use arrow_buffer::ScalarBuffer;
@@ -9,40 +10,46 @@ use influxql::ast::{Measurement, MeasurementName, SelectStatement};
 use points::{Batch, FieldColumn, Strings, Table, TagSet, Values};
 use query::context::QueryContext;
 use query::error::QueryError;
+use query::execute::execute_into;
 use query::expression::column::Column;
-use query::output::{SelectOutput, SeriesChunk, SeriesKey, StatementOutput};
+use query::output::{SeriesChunk, SeriesKey, StatementOutput};
 use tokio::runtime::Handle;
 
-use crate::write::{WriteError, WriteService};
+use super::service::QueryService;
+use crate::auth::{Identity, Permit};
+use crate::write::{Destination, WriteError};
 
 /// The number of points per write, as in InfluxDB. Larger batches help because each write waits for the disk.
 const POINTS_AT_ONCE: usize = 10_000;
 
-/// Writes all rows of `selected` to the statement's target and returns their number. Columns become fields of the same
-/// type. The tags of the result, and those named in `top()` and `bottom()`, become tags. Nulls are not written.
+/// Executes a `SELECT … INTO` and returns the number of points written. Columns become fields of the same type. The
+/// tags of the result, and those named in `top()` and `bottom()`, become tags. Nulls are not written.
 ///
 /// # Errors
 /// When the select fails or the target cannot be written; points written before the error stay. When some points are
 /// refused, the others are still written.
 pub fn store(
+    service: &QueryService,
     select: &SelectStatement,
-    selected: SelectOutput<'_>,
+    permit: &Permit,
     context: &QueryContext,
-    write: &WriteService,
-    runtime: &Handle,
 ) -> Result<usize, QueryError> {
-    let mut writer = Writer::new(write, runtime);
-    writer.add(select, selected, context)?;
+    let runtime = Handle::current();
+    let mut writer = Writer::new(service, &runtime, Some(permit));
+    writer.add(select, context, &Arc::default())?;
     writer.finish()
 }
 
 /// Writes the results of statements with the same target in batches.
 pub struct Writer<'a> {
-    service: &'a WriteService,
+    service: &'a QueryService,
     runtime: &'a Handle,
-    database: String,
-    policy: Option<String>,
+    /// `None` for statements of the server.
+    permit: Option<&'a Permit>,
+    /// Pinned by the first statement, so that all points reach the same database.
+    destination: Option<Destination>,
     pending: Batch,
+    pending_rows: usize,
     written: usize,
     /// The first reason for which points were refused.
     refused: Option<QueryError>,
@@ -50,64 +57,83 @@ pub struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     #[must_use]
-    pub fn new(service: &'a WriteService, runtime: &'a Handle) -> Self {
+    pub fn new(service: &'a QueryService, runtime: &'a Handle, permit: Option<&'a Permit>) -> Self {
         Self {
             service,
             runtime,
-            database: String::new(),
-            policy: None,
+            permit,
+            destination: None,
             pending: Batch::default(),
+            pending_rows: 0,
             written: 0,
             refused: None,
         }
     }
 
-    /// Adds all rows of a result. Points may stay pending until [`Writer::finish`].
+    /// Executes a statement and adds the number of its rows to `rows`. Points may stay pending until
+    /// [`Writer::finish`].
     ///
     /// # Errors
     /// As [`store`], except for refused points.
     pub fn add(
         &mut self,
         select: &SelectStatement,
-        selected: SelectOutput<'_>,
         context: &QueryContext,
+        rows: &Arc<AtomicU64>,
     ) -> Result<(), QueryError> {
+        let service = self.service;
         let Some(target) = &select.target else {
             return Err(QueryError::Invalid("SELECT without INTO".to_string()));
         };
-        self.database = match &target.database {
-            Some(database) => database.clone(),
+        let database = match &target.database {
+            Some(database) => database,
             None if context.database.is_empty() => return Err(QueryError::DatabaseRequired),
-            None => context.database.clone(),
+            None => &context.database,
         };
-        self.policy.clone_from(&target.retention_policy);
-        for chunk in selected.chunks {
-            context.check()?;
-            let table = table_of(target, &chunk?, &selected.written_tags);
-            if !table.fields.is_empty() {
-                self.push(table)?;
+        self.destination.get_or_insert_with(|| {
+            let pin = service.engine.with_schema(|schema| schema.pin(database));
+            Destination::pinned(pin, target.retention_policy.clone())
+        });
+        let (schema, reader) = (service.schema.as_ref(), service.reader.as_ref());
+        execute_into(select, schema, reader, context, &mut |part| {
+            if let Some(destination) = &mut self.destination {
+                destination.options.widens_integers |= part.widens_integers;
             }
+            let selected = part.output.counted(rows.clone());
+            for chunk in selected.chunks {
+                context.check()?;
+                if let Some(permit) = self.permit {
+                    permit.verify(&service.engine)?;
+                }
+                let table = table_of(target, &chunk?, &selected.written_tags);
+                if !table.fields.is_empty() {
+                    self.push(table)?;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    fn push(&mut self, table: Table) -> Result<(), QueryError> {
+        self.pending_rows += table.rows();
+        self.pending.tables.push(table);
+        if self.pending_rows >= POINTS_AT_ONCE {
+            self.write()?;
         }
         Ok(())
     }
 
-    fn push(&mut self, table: Table) -> Result<(), QueryError> {
-        self.pending.tables.push(table);
-        match self.pending.rows() >= POINTS_AT_ONCE {
-            true => self.write(),
-            false => Ok(()),
-        }
-    }
-
     fn write(&mut self) -> Result<(), QueryError> {
         let batch = std::mem::take(&mut self.pending);
-        let rows = batch.rows();
-        if rows == 0 {
+        let rows = std::mem::take(&mut self.pending_rows);
+        let Some(destination) = self.destination.clone().filter(|_| rows > 0) else {
             return Ok(());
-        }
+        };
+        // The permit has covered the pinned database.
         let stored = self
             .service
-            .store(self.database.clone(), self.policy.clone(), batch);
+            .write
+            .store(Identity::Server, destination, batch);
         match self.runtime.block_on(stored).map_err(query_error) {
             Err(refused @ QueryError::Refused(_)) => {
                 self.refused.get_or_insert(refused);

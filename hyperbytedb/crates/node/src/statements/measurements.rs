@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use chrono::{DateTime, SecondsFormat};
-use influxql::ast::{AlterField, AlterMeasurement, MeasurementChange};
+use influxql::ast::{AlterField, AlterMeasurement, DataType, MeasurementChange};
 use points::FieldType;
 use proto::limits::FIELDS_MAX;
 use query::context::QueryContext;
@@ -48,6 +48,27 @@ pub fn alter(
         }
     }
     Ok(Vec::new())
+}
+
+/// Checks that clients could write values of the type that a statement declares.
+///
+/// # Errors
+/// When the type is `unsigned`, and such values are refused.
+pub fn check_writable_type(
+    alter: &AlterMeasurement,
+    accepts_unsigned: bool,
+) -> Result<(), QueryError> {
+    match &alter.change {
+        MeasurementChange::AlterField(field)
+            if field.data_type == DataType::Unsigned && !accepts_unsigned =>
+        {
+            Err(QueryError::Invalid(format!(
+                "no client could write to field {:?} any more: unsigned integers are refused unless write.unsigned_integers = true",
+                field.name
+            )))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Declares the type of a field, unless its values do not fit. Returns what that does to them.

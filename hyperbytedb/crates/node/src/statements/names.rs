@@ -2,6 +2,8 @@
 
 use influxql::ast::{Measurement, MeasurementName, SelectStatement, Source};
 use influxql::quote_ident;
+use points::TagSet;
+use points::line_protocol::{DecodeOptions, FieldValue, decode, write_line};
 use query::error::QueryError;
 use query::expression::compile_regex;
 use storage::Schema;
@@ -16,6 +18,67 @@ pub fn check_name(name: &str) -> Result<(), QueryError> {
         return Err(QueryError::Invalid("invalid name".to_string()));
     }
     Ok(())
+}
+
+/// Checks that line protocol can write to a measurement with a name.
+///
+/// # Errors
+/// When it cannot (`invalid name`).
+pub fn check_measurement_name(name: &str) -> Result<(), QueryError> {
+    let mut line = Vec::new();
+    let field = [("v", FieldValue::Boolean(true))];
+    let is_carried = !name.contains(char::is_control)
+        && write_line(&mut line, name, &TagSet::default(), field, None).is_ok()
+        && matches!(
+            decode(&line, &DecodeOptions::default()).batch.tables.as_slice(),
+            [table] if table.measurement == name
+        );
+    if is_carried {
+        return Ok(());
+    }
+    Err(QueryError::Invalid(
+        "invalid name: line protocol cannot write to it; a measurement's name must not be empty, begin with #, \
+         end with a backslash, or contain control characters, and has at most 64 KiB"
+            .to_string(),
+    ))
+}
+
+/// Checks that a statement does not remove something from a database by an old name. It would succeed, as it does for
+/// any database that does not exist, and remove nothing.
+///
+/// # Errors
+/// When writes to the name are forwarded.
+pub fn check_not_old_database(name: &str, schema: &Schema, now_ns: i64) -> Result<(), QueryError> {
+    match schema.write_target(name, now_ns) {
+        Ok(database) if database.name != name => Err(QueryError::Invalid(format!(
+            "database {name:?} was renamed to {:?}: use the new name",
+            database.name
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// As [`check_not_old_database`], for a delete from a measurement. A migration may have stored points under the old
+/// name, which can be deleted.
+///
+/// # Errors
+/// When writes to the name are forwarded, and it has no points of its own.
+pub fn check_not_old_measurement(
+    (database, name): (&str, &str),
+    schema: &Schema,
+    now_ns: i64,
+) -> Result<(), QueryError> {
+    let names = &schema.database(database)?.measurement_names;
+    let has_points = || {
+        let tables = schema.tables_of(database, name);
+        tables.iter().any(|table| table.series_count() > 0)
+    };
+    match names.forwarded(name, now_ns) {
+        Some(new) if !has_points() => Err(QueryError::Invalid(format!(
+            "measurement {name:?} was renamed to {new:?}: use the new name"
+        ))),
+        _ => Ok(()),
+    }
 }
 
 /// Adds the database and policy to every measurement in a `SELECT`, as InfluxDB does before it shows, stores or
@@ -77,7 +140,7 @@ pub fn check_target(
     let names = &schema
         .database(&target.database.unwrap_or_default())?
         .measurement_names;
-    for old in names.renames().iter().map(|rename| &rename.from) {
+    for old in names.renames_from(0).map(|rename| &rename.from) {
         if let Some(new) = names.forwarded(old, now_ns)
             && match &target.name {
                 MeasurementName::Name(name) => name == old,
@@ -164,6 +227,16 @@ fn complete(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn measurement_names_that_line_protocol_cannot_carry_are_rejected() {
+        for good in ["m", "a b,c=d", "a#", "\"", "a\\b", "°C"] {
+            assert!(check_measurement_name(good).is_ok(), "{good}");
+        }
+        for bad in ["", "#a", "a\\", "a\nb", &"x".repeat(65_535)] {
+            assert!(check_measurement_name(bad).is_err(), "{bad:?}");
+        }
+    }
 
     #[test]
     fn names_that_would_be_paths_are_refused() {

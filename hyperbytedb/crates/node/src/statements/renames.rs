@@ -5,7 +5,7 @@ use influxql::parse_statement;
 use query::error::QueryError;
 use storage::{BackfillState, Change, MeasurementRename, NameChange, QueryEdit, Schema};
 
-use super::names::{check_name, each_measurement, measurement_not_found};
+use super::names::{check_measurement_name, check_name, each_measurement, measurement_not_found};
 use crate::feed::Changes;
 
 /// Renames a database. Writes to the old name are forwarded for `forward_ns`.
@@ -53,15 +53,12 @@ pub fn rename_measurement(
     forward_ns: i64,
     changes: &Changes,
 ) -> Result<(), QueryError> {
-    // Line protocol could not write to such a measurement.
-    if to.is_empty() || to.contains(char::is_control) {
-        return Err(QueryError::Invalid("invalid name".to_string()));
-    }
+    check_measurement_name(to)?;
     // A node that lacks points cannot tell whether the name is free.
     changes.check_whole()?;
     changes.catch_up()?;
     let rename = changes.look(|schema| {
-        let renames = schema.database(database)?.measurement_names.renames();
+        let renames = &schema.database(database)?.measurement_names;
         check_measurement(schema, database, from)?;
         if check_measurement(schema, database, to).is_ok() {
             return Err(QueryError::Invalid(format!(

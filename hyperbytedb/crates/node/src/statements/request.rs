@@ -20,9 +20,10 @@ use storage::long_work;
 use super::into;
 use super::names::{check_target, complete_names};
 use super::running::RunningGuard;
-use super::schema;
 use super::service::{QueryRequest, QueryService};
 use super::stream::{CHUNK_BYTES, ResultStream};
+use super::users;
+use crate::auth::Permit;
 
 /// The limits of a request that is executed inline, on the thread that received it.
 pub struct InlineBudget {
@@ -76,6 +77,8 @@ impl RunningQuery {
 struct Execution<'a> {
     service: &'a QueryService,
     request: &'a QueryRequest,
+    /// The permit of the current statement.
+    permit: Permit,
     encoder: Box<dyn Encode>,
     stream: ResultStream,
     answered: Answered,
@@ -155,6 +158,7 @@ impl<'a> Execution<'a> {
         Self {
             service,
             request,
+            permit: Permit::unpinned(request.identity.clone()),
             encoder: (request.encoder)(),
             stream,
             answered: Answered::default(),
@@ -189,7 +193,7 @@ impl<'a> Execution<'a> {
         let (database, policy) = (self.request.database.clone(), self.request.policy.clone());
         let cancelled = self.stream.cancelled.clone();
         QueryContext {
-            asker: Arc::new(self.request.identity.clone()),
+            asker: Arc::new(self.permit.identity.clone()),
             scan_budget: Arc::new(
                 ScanBudget::new(self.rows_max).counted(self.request.cost.clone()),
             ),
@@ -200,12 +204,17 @@ impl<'a> Execution<'a> {
     /// Executes one statement. Returns false if it failed before its first row, in which case InfluxDB skips the
     /// remaining statements.
     fn statement(&mut self, id: usize, statement: &Statement) -> Result<bool, TooLong> {
+        let authorized = self.authorize(id, statement);
         let context = self.context();
         let watched = self.service.statements.begin(statement, &context.database);
         let watched = watched.of(self.request.id.as_ref());
-        let executed = watched
-            .span()
-            .in_scope(|| self.execute(id, statement, &context));
+        let executed = authorized.and_then(|()| {
+            let executed = watched
+                .span()
+                .in_scope(|| self.execute(id, statement, &context));
+            // An error may describe another database that has taken the name.
+            executed.or_else(|error| self.permit.verify(&self.service.engine).and(Err(error)))
+        });
         let mut answered = std::mem::take(&mut self.answered);
         if context.scan_budget.is_too_much() {
             return Err(TooLong);
@@ -227,6 +236,18 @@ impl<'a> Execution<'a> {
         Ok(executed.is_ok())
     }
 
+    /// Authorizes a statement that is about to run. Admins, and the client that creates the first one, are checked only
+    /// once: as in InfluxDB, a request may drop its own user and create it anew.
+    fn authorize(&mut self, id: usize, statement: &Statement) -> Result<(), QueryError> {
+        let identity = &self.permit.identity;
+        if id == 0 || identity.name().is_some() && !identity.is_admin() {
+            self.permit = self
+                .service
+                .permit(identity, statement, &self.request.database)?;
+        }
+        Ok(())
+    }
+
     fn execute(
         &mut self,
         id: usize,
@@ -238,31 +259,25 @@ impl<'a> Execution<'a> {
         let completed = self.completed(statement, context)?;
         let statement = completed.as_ref();
         let messages = &self.messages(statement);
-        let identity = &self.request.identity;
+        let identity = &self.permit.identity;
         let output = match kind_of(statement).executor {
             Executor::Change => {
-                let report = schema::apply(statement, service.catalog(), context, identity)?;
-                StatementOutput::Series(report)
+                StatementOutput::Series(service.apply(statement, &self.permit, context)?)
             }
             Executor::Kill => {
                 service.kill(statement)?;
                 StatementOutput::Series(Vec::new())
             }
             Executor::Server => StatementOutput::Series(service.show(statement, identity)?),
-            Executor::Query => {
-                let (schema, reader) = (service.schema.as_ref(), service.reader.as_ref());
-                execute_statement(statement, schema, reader, context)?
-            }
-        };
-        let output = match (statement, output) {
-            (Statement::Select(select), StatementOutput::Select(selected))
-                if select.target.is_some() =>
-            {
-                let runtime = tokio::runtime::Handle::current();
-                let written = into::store(select, selected, context, &service.write, &runtime)?;
-                into::answer(written)
-            }
-            (_, output) => output,
+            Executor::Query => match statement {
+                Statement::Select(select) if select.target.is_some() => {
+                    into::answer(into::store(service, select, &self.permit, context)?)
+                }
+                _ => {
+                    let (schema, reader) = (service.schema.as_ref(), service.reader.as_ref());
+                    execute_statement(statement, schema, reader, context)?
+                }
+            },
         };
         let selected = matches!(
             statement,
@@ -288,7 +303,7 @@ impl<'a> Execution<'a> {
         let mut error = None;
         for chunk in output.into_chunks() {
             long_work::yield_if_due();
-            match chunk {
+            match self.permit.verify(&self.service.engine).and(chunk) {
                 Ok(chunk) => {
                     self.answered.rows += chunk.rows() as u64;
                     self.encode(&chunk);
@@ -356,16 +371,22 @@ impl<'a> Execution<'a> {
         }
     }
 
-    /// InfluxDB warns when a GET request makes a change.
+    /// The warnings about a statement that is about to run.
     fn messages(&self, statement: &Statement) -> Vec<Message> {
-        if !self.request.read_only || kind_of(statement).effect != Effect::Changes {
-            return Vec::new();
-        }
-        vec![Message {
-            level: "warning".to_string(),
-            text: format!(
+        let mut warnings = Vec::new();
+        // As in InfluxDB.
+        if self.request.read_only && kind_of(statement).effect == Effect::Changes {
+            warnings.push(format!(
                 "deprecated use of '{statement}' in a read only context, please use a POST request instead"
-            ),
-        }]
+            ));
+        }
+        if let Statement::DropUser { name } = statement {
+            warnings.extend(users::drop_warning(name, &self.service.engine));
+        }
+        let messages = warnings.into_iter().map(|text| Message {
+            level: "warning".to_string(),
+            text,
+        });
+        messages.collect()
     }
 }

@@ -185,6 +185,7 @@ mod tests {
         ];
         let person = |admin| {
             Identity::Person(Arc::new(Person {
+                created: storage::Version::ZERO,
                 name: "p".into(),
                 admin,
                 privileges: [("db".to_string(), Privilege::All)].into(),

@@ -15,7 +15,8 @@ use storage::{
     BackfillStep, Change, Engine, MeasurementScope, PolicyChange, SeriesPredicate, Table,
 };
 
-use super::names::check_name;
+use super::measurements::check_writable_type;
+use super::names::{check_name, check_not_old_database, check_not_old_measurement};
 use super::shards::ShardIds;
 use super::{backfills, continuous_queries, measurements, renames, subscriptions, users};
 use crate::auth::Identity;
@@ -29,6 +30,8 @@ pub struct SchemaContext<'a> {
     pub shards: &'a ShardIds,
     /// How long writes to the old name are forwarded after a rename, in nanoseconds.
     pub forward_ns: i64,
+    /// Whether clients may write unsigned integers.
+    pub accepts_unsigned: bool,
 }
 
 /// Executes a statement that changes the schema or deletes points.
@@ -42,8 +45,15 @@ pub fn apply(
     identity: &Identity,
 ) -> Result<Vec<SeriesChunk>, QueryError> {
     let (engine, changes) = (catalog.engine, catalog.changes);
+    if let Statement::DropRetentionPolicy { database, .. }
+    | Statement::DropContinuousQuery { database, .. }
+    | Statement::DropSubscription { database, .. } = statement
+    {
+        changes.look(|schema| check_not_old_database(database, schema, context.now_ns))?;
+    }
     match statement {
         Statement::AlterMeasurement(alter) => {
+            check_writable_type(alter, catalog.accepts_unsigned)?;
             return measurements::alter(alter, catalog.forward_ns, (engine, changes), context);
         }
         Statement::CreateContinuousQuery(create) => {
@@ -217,6 +227,13 @@ fn delete_series(
         ));
     }
     let scopes = scopes_of(&delete.sources)?;
+    for (_, scope) in &scopes {
+        if let MeasurementScope::One(name) = scope {
+            changes.look(|schema| {
+                check_not_old_measurement((&database, name), schema, context.now_ns)
+            })?;
+        }
+    }
     let mut series = SeriesPredicate::All;
     if let Some(condition) = &condition {
         match predicate_of(condition, &scopes, engine, shards, &database)? {

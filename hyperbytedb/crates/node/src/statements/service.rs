@@ -13,7 +13,7 @@ use query::encode::Encode;
 use query::error::QueryError;
 use query::execute::execute_select;
 use query::kind::kind_of;
-use query::output::{SelectOutput, SeriesChunk};
+use query::output::SeriesChunk;
 use query::scan::Reader;
 use query::scan_budget::ScanBudget;
 use query::scan_cost::ScanCost;
@@ -35,7 +35,7 @@ use super::running::RunningQueries;
 use super::schema;
 use super::shards::ShardIds;
 use super::stream::{CHUNKS_AHEAD, Chunk, ResultStream};
-use crate::auth::{Forbidden, Identity, authorize};
+use crate::auth::{Forbidden, Identity, Permit, authorize};
 use crate::feed::Changes;
 use crate::layers::{Guarded, RequestId};
 use crate::monitor::metrics::QueryLoad;
@@ -178,12 +178,18 @@ impl QueryService {
     pub fn select(
         &self,
         select: &SelectStatement,
+        identity: &Identity,
         database: &str,
         visit: &mut dyn FnMut(SeriesChunk) -> Result<(), QueryError>,
     ) -> Result<(), QueryError> {
         let context = self.context(database.to_string(), None, Arc::default());
-        self.selected(select, context, |selected, _| {
-            for chunk in selected.chunks {
+        let statement = Statement::Select(Box::new(select.clone()));
+        let permit = self.permit(identity, &statement, database)?;
+        self.listed(select, &context, |rows| {
+            let (schema, reader) = (self.schema.as_ref(), self.reader.as_ref());
+            let selected = execute_select(select, schema, reader, &context)?;
+            for chunk in selected.counted(rows.clone()).chunks {
+                permit.verify(&self.engine)?;
                 visit(chunk?)?;
             }
             Ok(())
@@ -206,16 +212,14 @@ impl QueryService {
     ) -> Result<usize, QueryError> {
         let deadline = timeout.map(|timeout| Instant::now() + timeout);
         let runtime = Handle::current();
-        let mut writer = into::Writer::new(&self.write, &runtime);
+        let mut writer = into::Writer::new(self, &runtime, None);
         for select in selects {
             let context = QueryContext {
                 deadline,
                 scan_budget: Arc::new(ScanBudget::of_kept()),
                 ..self.context(database.to_string(), None, cancelled.clone())
             };
-            self.selected(select, context, |selected, context| {
-                writer.add(select, selected, context)
-            })?;
+            self.listed(select, &context, |rows| writer.add(select, &context, rows))?;
         }
         writer.finish()
     }
@@ -224,14 +228,38 @@ impl QueryService {
     ///
     /// # Errors
     /// Like any other statement.
-    pub fn delete(&self, delete: &DeleteSeries, database: String) -> Result<(), QueryError> {
-        self.change(&Statement::Delete(delete.clone()), database)
+    pub fn delete(
+        &self,
+        delete: &DeleteSeries,
+        identity: &Identity,
+        database: String,
+    ) -> Result<(), QueryError> {
+        self.change(&Statement::Delete(delete.clone()), identity, database)
     }
 
-    fn change(&self, statement: &Statement, database: String) -> Result<(), QueryError> {
+    fn change(
+        &self,
+        statement: &Statement,
+        identity: &Identity,
+        database: String,
+    ) -> Result<(), QueryError> {
+        let permit = self.permit(identity, statement, &database)?;
         let context = self.context(database, None, Arc::default());
-        let identity = &Identity::Server;
-        schema::apply(statement, self.catalog(), &context, identity).map(drop)
+        self.apply(statement, &permit, &context).map(drop)
+    }
+
+    /// Authorizes a statement that is about to run.
+    pub(super) fn permit(
+        &self,
+        identity: &Identity,
+        statement: &Statement,
+        database: &str,
+    ) -> Result<Permit, Forbidden> {
+        if *identity == Identity::Server {
+            return Ok(Permit::unpinned(Identity::Server));
+        }
+        self.engine
+            .with_schema(|schema| Permit::issue(identity, statement, database, schema))
     }
 
     /// Executes an internal statement of the server on the calling thread and discards its result.
@@ -245,16 +273,16 @@ impl QueryService {
                 let written = self.run_continuous(select, "", None, &Arc::default());
                 written.map(|_points| ())
             }
-            other => self.change(other, String::new()),
+            other => self.change(other, &Identity::Server, String::new()),
         }
     }
 
-    /// Executes a `SELECT` that is listed as running until it ends.
-    fn selected<T>(
+    /// Lists a `SELECT` as running while `run` executes it. `run` counts the rows.
+    fn listed<T>(
         &self,
         select: &SelectStatement,
-        context: QueryContext,
-        take: impl FnOnce(SelectOutput<'_>, &QueryContext) -> Result<T, QueryError>,
+        context: &QueryContext,
+        run: impl FnOnce(&Arc<AtomicU64>) -> Result<T, QueryError>,
     ) -> Result<T, QueryError> {
         let query = Arc::new(Query {
             statements: vec![Statement::Select(Box::new(select.clone()))],
@@ -267,11 +295,7 @@ impl QueryService {
             .statements
             .begin(&query.statements[0], &context.database);
         let rows = Arc::new(AtomicU64::new(0));
-        let result = watched.span().in_scope(|| {
-            let (schema, reader) = (self.schema.as_ref(), self.reader.as_ref());
-            let selected = execute_select(select, schema, reader, &context)?;
-            take(selected.counted(rows.clone()), &context)
-        });
+        let result = watched.span().in_scope(|| run(&rows));
         let error = result.as_ref().err().map(ToString::to_string);
         let (rows, bytes) = (rows.load(Ordering::Relaxed), context.scan_budget.bytes());
         watched.end(rows, bytes, error.as_deref());
@@ -279,14 +303,21 @@ impl QueryService {
         result
     }
 
-    /// The context of schema statements.
-    pub(super) fn catalog(&self) -> schema::SchemaContext<'_> {
-        schema::SchemaContext {
+    /// Executes a statement that changes the schema or deletes points.
+    pub(super) fn apply(
+        &self,
+        statement: &Statement,
+        permit: &Permit,
+        context: &QueryContext,
+    ) -> Result<Vec<SeriesChunk>, QueryError> {
+        let catalog = schema::SchemaContext {
             engine: &self.engine,
-            changes: &self.changes,
+            changes: &self.changes.pinned(&permit.pins),
             shards: &self.shards,
             forward_ns: i64::try_from(self.limits.rename_forwarding.as_nanos()).unwrap_or(i64::MAX),
-        }
+            accepts_unsigned: self.write.accepts_unsigned(),
+        };
+        schema::apply(statement, catalog, context, &permit.identity)
     }
 
     /// The execution context of an internal statement.

@@ -1,6 +1,7 @@
 //! The statements about users and their privileges.
 
 use influxql::ast::{CreateUser, Grant, Privilege as Granted};
+use influxql::quote_ident;
 use query::error::QueryError;
 use query::expression::value::Value;
 use query::output::SeriesChunk;
@@ -86,6 +87,32 @@ pub fn revoke(revoke: &Grant, changes: &Changes) -> Result<(), QueryError> {
         database: revoke.database.clone(),
         privilege: stored(revoke.privilege),
     })?)
+}
+
+/// The warning that dropping a user stops the continuous queries that run with the user's privileges, if there are any.
+pub fn drop_warning(user: &str, engine: &Engine) -> Option<String> {
+    let queries: Vec<String> = engine.with_schema(|schema| {
+        let queries = schema.databases.values().flat_map(|database| {
+            let queries = database.continuous_queries.iter();
+            queries
+                .filter(|query| query.owner.as_deref() == Some(user))
+                .map(|query| {
+                    format!(
+                        "{} ON {}",
+                        quote_ident(&query.name),
+                        quote_ident(&database.name)
+                    )
+                })
+        });
+        queries.collect()
+    });
+    (!queries.is_empty()).then(|| {
+        format!(
+            "these continuous queries run as user {user:?} and fail from now on; drop them and create them again \
+             as another user: {}",
+            queries.join(", ")
+        )
+    })
 }
 
 /// `SHOW USERS`.

@@ -8,15 +8,16 @@ use std::time::Duration;
 use points::line_protocol::Precision;
 use points::{Batch, DecodeOptions, decode};
 use socket2::SockRef;
-use storage::{Change, Engine};
+use storage::{Change, Engine, OldNames};
 use tokio::net::UdpSocket;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::batch::Collected;
+use crate::auth::Identity;
 use crate::feed::Changes;
 use crate::monitor::Statistics;
-use crate::write::{WriteError, WriteService};
+use crate::write::{Destination, WriteError, WriteService};
 
 /// The largest possible UDP datagram.
 const DATAGRAM_BYTES_MAX: usize = 64 << 10;
@@ -251,7 +252,8 @@ impl Writer {
             let stored = match self.prepare().await {
                 Ok(()) => {
                     let (database, policy) = (self.database.clone(), self.policy.clone());
-                    self.write.store(database, policy, batch).await
+                    let destination = Destination::new(database, policy, OldNames::Forward);
+                    self.write.store(Identity::Server, destination, batch).await
                 }
                 Err(error) => Err(error),
             };

@@ -15,6 +15,11 @@ pub enum WriteError {
     Forbidden(#[from] Forbidden),
     #[error("{0}")]
     Precision(#[from] InvalidPrecision),
+    #[error(
+        "database {old:?} was renamed to {new:?}: write into that, or free the old name with DROP DATABASE and \
+         create it anew"
+    )]
+    OldName { old: String, new: String },
     #[error("invalid consistency level")]
     Consistency,
     /// No line could be parsed.

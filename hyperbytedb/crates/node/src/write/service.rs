@@ -7,12 +7,13 @@ use std::time::Instant;
 use bytes::Bytes;
 use points::Batch;
 use points::columnar::{self, ColumnarError, ColumnarOptions};
-use points::line_protocol::{DecodeOptions, Decoded, Precision, decode};
-use storage::{Engine, Origin, WriteReport};
+use points::line_protocol::{DecodeOptions, Decoded, Precision, decode_with_aliases};
+use storage::{Engine, MeasurementNames, OldNames, Origin, WriteReport};
 use tokio::runtime::Handle;
 use tower::Service;
 use tracing::Instrument;
 
+use super::destination::Destination;
 use super::error::WriteError;
 use crate::auth::{Forbidden, Identity, may_write};
 use crate::feed::{Cluster, Level};
@@ -35,6 +36,7 @@ pub struct WriteRequest {
     pub passed: String,
     pub database: String,
     pub policy: Option<String>,
+    pub old_names: OldNames,
     pub precision: Precision,
     /// The number of nodes that must store the write.
     pub level: Level,
@@ -121,21 +123,30 @@ impl WriteService {
         }))
     }
 
+    /// Returns true if clients may write unsigned integers.
+    #[must_use]
+    pub fn accepts_unsigned(&self) -> bool {
+        self.0.unsigned
+    }
+
     /// Stores points that did not arrive as line protocol.
     ///
     /// # Errors
     /// Like any other write. Points outside the retention policy cause a partial write.
     pub async fn store(
         &self,
-        database: String,
-        policy: Option<String>,
+        identity: Identity,
+        mut destination: Destination,
         batch: Batch,
     ) -> Result<(), WriteError> {
         let shared = self.0.clone();
         // A separate task, so that a panic does not end a caller that stores many batches.
         let stored = tokio::spawn(async move {
+            shared
+                .resolve(&identity, &mut destination, Origin::Local)
+                .await?;
             let stored = shared
-                .engine_write((database, policy), batch, Origin::Local, "")
+                .engine_write(destination, batch, Origin::Local, "")
                 .await?;
             if let Some(cluster) = &shared.cluster {
                 cluster
@@ -157,6 +168,7 @@ impl Shared {
             return Ok(());
         };
         cluster.wait_for_time().await;
+        cluster.wait_for_first_catch_up().await;
         let is_known = self.engine.with_schema(|schema| {
             let database = schema.write_target(database, self.engine.now_ns());
             database.is_ok_and(|database| database.policy(policy).is_ok())
@@ -167,17 +179,39 @@ impl Shared {
         }
     }
 
+    /// Authorizes a write by the current schema. Returns the renames that apply to its measurements.
+    async fn resolve(
+        &self,
+        identity: &Identity,
+        destination: &mut Destination,
+        origin: Origin,
+    ) -> Result<Option<MeasurementNames>, WriteError> {
+        if let Some(cluster) = self.cluster.as_ref().filter(|_| is_new(origin)) {
+            cluster.check_member()?;
+        }
+        self.know(&destination.database, destination.policy.as_deref())
+            .await?;
+        let now_ns = self.engine.now_ns();
+        self.engine.with_schema(|schema| {
+            destination.authorize(identity, schema, now_ns)?;
+            // A migration means the names that it gives.
+            let forwarding = destination.forwarding(schema, now_ns);
+            Ok(forwarding.filter(|_| origin != Origin::Imported))
+        })
+    }
+
     async fn engine_write(
         &self,
-        (database, policy): (String, Option<String>),
+        destination: Destination,
         batch: Batch,
         origin: Origin,
         passed: &str,
     ) -> Result<WriteReport, WriteError> {
-        if let Some(cluster) = self.cluster.as_ref().filter(|_| is_new(origin)) {
-            cluster.check_member()?;
-        }
-        self.know(&database, policy.as_deref()).await?;
+        let Destination {
+            database,
+            policy,
+            options,
+        } = destination;
         // Only the node that accepted a point delivers it.
         let subscribed = match origin {
             Origin::Local => self
@@ -193,6 +227,7 @@ impl Shared {
                 batch,
                 origin,
                 returns_stored: subscribed.is_some(),
+                options,
             })
             .await;
         match stored {
@@ -213,8 +248,14 @@ impl Shared {
         }
     }
 
-    fn decode(&self, request: &WriteRequest) -> Result<Decoded, WriteError> {
-        let default_time_ns = request.precision.truncate(self.engine.now_ns());
+    fn decode(
+        &self,
+        request: &WriteRequest,
+        forwarding: Option<&MeasurementNames>,
+    ) -> Result<Decoded, WriteError> {
+        let now_ns = self.engine.now_ns();
+        let aliases = |name: &str| forwarding?.forwarded(name, now_ns).map(str::to_string);
+        let default_time_ns = request.precision.truncate(now_ns);
         let columnar = ColumnarOptions {
             precision: request.precision,
             default_time_ns,
@@ -229,10 +270,10 @@ impl Shared {
                     max_points: self.points_max,
                     unsigned: self.unsigned,
                 };
-                return Ok(decode(&request.body, &options));
+                return Ok(decode_with_aliases(&request.body, &options, &aliases));
             }
             BodyFormat::Columns => columnar::decode(&request.body, &columnar),
-            BodyFormat::Rows => columnar::decode_rows(&request.body, &columnar),
+            BodyFormat::Rows => columnar::decode_rows(&request.body, &columnar, &aliases),
         };
         let batch = batch.map_err(|error| match error {
             ColumnarError::TooManyPoints(most) => WriteError::TooManyPoints(most),
@@ -248,9 +289,15 @@ impl Shared {
         })
     }
 
-    async fn write(&self, request: WriteRequest) -> Result<(), WriteError> {
+    async fn write(&self, mut request: WriteRequest) -> Result<(), WriteError> {
         self.statistics.write_bytes.add(request.body.len() as u64);
-        let mut decoded = tracing::debug_span!("decode").in_scope(|| self.decode(&request))?;
+        let database = std::mem::take(&mut request.database);
+        let mut destination = Destination::new(database, request.policy.take(), request.old_names);
+        let forwarding = self
+            .resolve(&request.identity, &mut destination, request.origin)
+            .await?;
+        let decode = || self.decode(&request, forwarding.as_ref());
+        let mut decoded = tracing::debug_span!("decode").in_scope(decode)?;
         if decoded.too_many_points {
             return Err(WriteError::TooManyPoints(self.points_max));
         }
@@ -265,12 +312,7 @@ impl Shared {
         }
         let batch = std::mem::take(&mut decoded.batch);
         let stored = self
-            .engine_write(
-                (request.database, request.policy),
-                batch,
-                request.origin,
-                &request.passed,
-            )
+            .engine_write(destination, batch, request.origin, &request.passed)
             .await?;
         if let Some(cluster) = self.cluster.as_ref().filter(|_| is_new(request.origin)) {
             cluster

@@ -5,7 +5,7 @@ use super::table::each_of;
 use super::{ColumnarError, ColumnarOptions, Result};
 use crate::batch::{Batch, TagSet};
 use crate::line_protocol::{
-    DecodeOptions, FieldValue, Precision, decode as decode_lines, write_line,
+    Aliases, DecodeOptions, FieldValue, Precision, decode_with_aliases, write_line,
 };
 
 /// Decodes a body of `[{measurement, tags?: {key: str}, fields: {name: value}, timestamp?: int}…]`. A value may contain
@@ -13,7 +13,7 @@ use crate::line_protocol::{
 ///
 /// # Errors
 /// When the body is malformed or has too many rows; none of it counts then.
-pub fn decode_rows(body: &[u8], options: &ColumnarOptions) -> Result<Batch> {
+pub fn decode_rows(body: &[u8], options: &ColumnarOptions, aliases: Aliases<'_>) -> Result<Batch> {
     let mut reader = Reader::new(body);
     let mut lines = Vec::new();
     match reader.item()? {
@@ -32,7 +32,7 @@ pub fn decode_rows(body: &[u8], options: &ColumnarOptions) -> Result<Batch> {
     if reader.rest() > 0 {
         return Err(ColumnarError::new("bytes follow its end"));
     }
-    let decoded = decode_lines(
+    let decoded = decode_with_aliases(
         &lines,
         &DecodeOptions {
             precision: Precision::Nanosecond,
@@ -40,6 +40,7 @@ pub fn decode_rows(body: &[u8], options: &ColumnarOptions) -> Result<Batch> {
             max_points: options.max_points,
             unsigned: options.unsigned,
         },
+        aliases,
     );
     match decoded.error_text() {
         Some(text) => Err(ColumnarError::new(text)),

@@ -191,12 +191,12 @@ fn points_one_by_one_may_say_their_types() {
         point(typed, Value::Integer(2)),
         point(Value::Float(1.5), Value::Nil),
     ]);
-    let batch = decode_rows(&bytes_of(&body), &options()).unwrap();
+    let batch = decode_rows(&bytes_of(&body), &options(), &|_| None).unwrap();
     assert_eq!(batch.tables[0].times, [2_000_000_000, 5]);
     assert_eq!(batch.tables[0].measurement, "m x");
     assert_eq!(batch.tables[0].series.len(), 1);
     let no_field = Value::Array(vec![point(Value::Nil, Value::Nil)]);
-    let refused = decode_rows(&bytes_of(&no_field), &options()).unwrap_err();
+    let refused = decode_rows(&bytes_of(&no_field), &options(), &|_| None).unwrap_err();
     assert!(
         refused.to_string().contains("[0]: a point without fields"),
         "{refused}"

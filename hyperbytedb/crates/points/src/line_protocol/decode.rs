@@ -86,7 +86,16 @@ pub struct Dropped {
 /// Memory is bounded by a small multiple of the body's length and about half a
 /// kilobyte for each distinct measurement.
 pub fn decode(body: &[u8], options: &DecodeOptions) -> Decoded {
-    let mut decoder = Decoder::new(body, options);
+    decode_with_aliases(body, options, &|_| None)
+}
+
+/// Returns the measurement that a name stands for, if it is an alias.
+pub type Aliases<'a> = &'a dyn Fn(&str) -> Option<String>;
+
+/// As [`decode`], for a body that may have several names for one measurement. They must be replaced while decoding,
+/// because a batch keeps the order of lines only within a measurement.
+pub fn decode_with_aliases(body: &[u8], options: &DecodeOptions, aliases: Aliases<'_>) -> Decoded {
+    let mut decoder = Decoder::new(body, options, aliases);
     let mut fields = Vec::new();
     let mut at = 0;
     while at < body.len() {
@@ -122,6 +131,7 @@ struct Place {
 
 struct Decoder<'a> {
     options: DecodeOptions,
+    aliases: Aliases<'a>,
     default_time: i64,
     /// Whether the whole body is valid UTF-8.
     utf8: bool,
@@ -148,10 +158,11 @@ struct Row<'a> {
 }
 
 impl<'a> Decoder<'a> {
-    fn new(body: &'a [u8], options: &DecodeOptions) -> Decoder<'a> {
+    fn new(body: &'a [u8], options: &DecodeOptions, aliases: Aliases<'a>) -> Decoder<'a> {
         let hasher = RandomState::default();
         Decoder {
             options: *options,
+            aliases,
             default_time: options.precision.truncate(options.default_time_ns),
             utf8: str::from_utf8(body).is_ok(),
             places: HashMap::with_hasher(hasher.clone()),
@@ -296,6 +307,8 @@ impl<'a> Decoder<'a> {
     fn table(&mut self) -> Result<u32, Reason> {
         let name = unescape_name(self.key.measurement);
         let name = text(&name)?;
+        let aliased = (self.aliases)(name);
+        let name = aliased.as_deref().unwrap_or(name);
         let (tables, hasher) = (&self.tables, &self.hasher);
         let hash = |at: &u32| hasher.hash_one(tables[*at as usize].measurement.as_str());
         let found = self.table_index.find(hasher.hash_one(name), |&at| {
@@ -324,7 +337,8 @@ impl<'a> Decoder<'a> {
         }
         let builder = &mut self.tables[table as usize];
         let mut canonical = None;
-        if !sorted || key.contains(&b'\\') {
+        if !sorted || key.contains(&b'\\') || self.key.measurement != builder.measurement.as_bytes()
+        {
             let mut written = Vec::with_capacity(key.len());
             push_series(&mut written, &builder.measurement, &tags);
             canonical = Some(written).filter(|written| written != key);

@@ -81,7 +81,7 @@ pub fn place(
 }
 
 /// The tables of a measurement; a pattern may match several.
-fn tables(
+pub(crate) fn tables(
     measurement: &Measurement,
     schema: &dyn SchemaView,
     context: &QueryContext,

@@ -6,6 +6,7 @@ use influxql::deeper;
 use points::FieldType;
 use storage::{ColumnId, ReadView};
 
+use crate::distinct::{DistinctList, Named};
 use crate::error::QueryError;
 use crate::scan::{Output, Scan};
 
@@ -13,7 +14,7 @@ use crate::scan::{Output, Scan};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Layout {
     pub tags: Vec<String>,
-    pub fields: Vec<FieldColumn>,
+    pub fields: DistinctList<FieldColumn>,
 }
 
 /// A field and the columns with its values. The first column has the type to read, the others are converted (such as an
@@ -25,6 +26,12 @@ pub struct FieldColumn {
     pub columns: Vec<(ColumnId, String, FieldType)>,
 }
 
+impl Named for FieldColumn {
+    fn name(&self) -> &str {
+        &self.name
+    }
+}
+
 impl Layout {
     /// Collects the columns in the dimensions, output and filter of a scan.
     ///
@@ -33,7 +40,7 @@ impl Layout {
     pub fn new(scan: &Scan, view: &ReadView) -> Result<Self, QueryError> {
         let mut layout = Layout {
             tags: Vec::new(),
-            fields: Vec::new(),
+            fields: DistinctList::default(),
         };
         for tag in &scan.dimensions {
             layout.add_tag(tag);
@@ -88,7 +95,7 @@ impl Layout {
             columns.extend(of(FieldType::Integer));
             columns.extend(of(FieldType::Unsigned));
         }
-        self.fields.push(FieldColumn {
+        self.fields.insert(FieldColumn {
             name: name.to_string(),
             field_type,
             columns,
@@ -127,8 +134,7 @@ impl Layout {
     #[must_use]
     pub fn field(&self, name: &str, field_type: FieldType) -> Option<usize> {
         self.fields
-            .iter()
-            .position(|field| field.name == name && field.field_type == field_type)
+            .find(name, |field| field.field_type == field_type)
     }
 
     /// The ids of all columns to read.

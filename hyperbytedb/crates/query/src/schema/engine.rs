@@ -171,6 +171,14 @@ impl SchemaView for EngineSchema {
         table.fields_in((from, to))
     }
 
+    fn shard_groups(&self, name: &TableName) -> Vec<i64> {
+        let duration = self.shard_duration(name);
+        let tables = self.table_of(name).into_iter();
+        tables
+            .flat_map(|table| table.shard_groups(duration))
+            .collect()
+    }
+
     fn series(
         &self,
         database: &str,

@@ -15,6 +15,7 @@ use super::source::{ScanContext, Want};
 use crate::aggregate::{Ending, Function};
 use crate::blocks::{GroupKey, Series, directed};
 use crate::budget::Budget;
+use crate::distinct::Named;
 use crate::error::QueryError;
 use crate::expression::column::Column;
 use crate::plan::Select;
@@ -28,6 +29,12 @@ pub struct Leaf {
     pub function: Function,
     pub input: Want,
     pub buckets: Buckets,
+}
+
+impl Named for Leaf {
+    fn name(&self) -> &str {
+        &self.input.name
+    }
 }
 
 /// A function of the select list as a tree. Its leaves are applied to rows.
@@ -198,8 +205,9 @@ pub fn evaluate_leaves<'a>(
     }
     let mut parts = Vec::new();
     let (mut pushed, mut scanned) = (Vec::<Vec<usize>>::new(), Vec::<Vec<usize>>::new());
+    let may_push = aux.is_empty() && pushed::has_single_tables(select);
     for (place, leaf) in leaves.iter().enumerate() {
-        let pushable = aux.is_empty() && pushed::is_pushable(select, leaf);
+        let pushable = may_push && pushed::is_pushable(select, leaf);
         let sets = if pushable { &mut pushed } else { &mut scanned };
         let time: TimeBounds = leaf.buckets.time;
         match sets

@@ -6,6 +6,7 @@ use influxql::ast::{DataType, Expr, Fill, FillNumber};
 use super::call::{Leaf, Node};
 use super::source::Want;
 use crate::aggregate::Function;
+use crate::distinct::DistinctList;
 use crate::error::QueryError;
 use crate::expression::{call_type, expression_type};
 use crate::scan::{Percent, TimeBounds};
@@ -14,7 +15,7 @@ use crate::window::{Buckets, MAX_TIME, MIN_TIME};
 
 /// Builds the evaluation steps for the calls of one statement.
 pub struct Builder {
-    pub leaves: Vec<Leaf>,
+    pub leaves: DistinctList<Leaf>,
     /// The companion columns, where `top(f, tag, n)` finds its tags.
     pub aux: Vec<Want>,
     /// True if the only call is a selector, which returns the time of its point.
@@ -78,11 +79,7 @@ impl Builder {
             },
             buckets: self.buckets(time),
         };
-        let place = self.leaves.iter().position(|other| *other == leaf);
-        Ok(Node::Leaf(place.unwrap_or_else(|| {
-            self.leaves.push(leaf);
-            self.leaves.len() - 1
-        })))
+        Ok(Node::Leaf(self.leaves.insert(leaf)))
     }
 
     /// Builds the steps of a call over the rows in a time range.

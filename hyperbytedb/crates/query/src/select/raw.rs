@@ -5,7 +5,7 @@ use std::sync::Arc;
 use influxql::ast::{DataType, Expr, Fill};
 
 use super::fill::{default_nulls, replace_nulls};
-use super::source::{self, Request, ScanContext, Want};
+use super::source::{self, Request, ScanContext};
 use super::{SelectScope, references};
 use crate::blocks::{Block, Blocks, GroupKey};
 use crate::error::QueryError;
@@ -28,8 +28,7 @@ pub(super) fn rows<'a>(
         .iter()
         .map(|expr| {
             Expression::select(expr, &mut |name, cast| {
-                let same = |w: &Want| w.name == name && w.data_type == cast;
-                wants.iter().position(same)
+                wants.find(name, |want| want.data_type == cast)
             })
         })
         .collect::<Result<_, _>>()?;
@@ -43,7 +42,7 @@ pub(super) fn rows<'a>(
     };
     let types: Vec<Option<DataType>> = wants.iter().map(|want| want.data_type).collect();
     let request = Request {
-        wants,
+        wants: wants.into_vec(),
         dimensions: scope.dimensions.clone(),
         time: scope.time,
         ascending: scope.ascending,

@@ -12,6 +12,7 @@ use super::subquery_rows;
 use crate::blocks::{Block, Blocks, GroupKey, Merge, reverse_groups};
 use crate::budget::Budget;
 use crate::context::QueryContext;
+use crate::distinct::{DistinctList, Named};
 use crate::error::QueryError;
 use crate::expression::column::Column;
 use crate::expression::column_type;
@@ -36,6 +37,12 @@ pub struct Want {
     pub data_type: Option<DataType>,
     /// True for a tag by which subqueries are also grouped, although their results do not show it.
     pub hidden: bool,
+}
+
+impl Named for Want {
+    fn name(&self) -> &str {
+        &self.name
+    }
 }
 
 impl Want {
@@ -153,7 +160,7 @@ fn table_rows<'a>(
 /// The field to read from a table for a requested type. The values may still need a cast: floats, for example, are
 /// always read as floats.
 pub fn readable(table: &Table, name: &str, wanted: DataType) -> Option<FieldRef> {
-    let (_, own) = table.info.fields.iter().find(|(field, _)| field == name)?;
+    let own = &table.info.field_type(name)?;
     let numeric = |t| matches!(t, DataType::Float | DataType::Integer | DataType::Unsigned);
     let own_type = column_type(*own);
     let field_type = match wanted {
@@ -191,16 +198,18 @@ fn one_table<'a>(
         Filter::All => None,
         Filter::Where(expr) => Some(expr),
     };
-    let (mut fields, mut tags) = (Vec::<FieldRef>::new(), Vec::<String>::new());
+    let (mut fields, mut tags) = (DistinctList::default(), Vec::<String>::new());
     for want in &request.wants {
         match want.data_type {
             Some(DataType::Tag) if !want.hidden && !tags.contains(&want.name) => {
                 tags.push(want.name.clone())
             }
             Some(DataType::Tag) | None => {}
-            Some(wanted) => fields.extend(
-                readable(table, &want.name, wanted).filter(|field| !fields.contains(field)),
-            ),
+            Some(wanted) => {
+                if let Some(field) = readable(table, &want.name, wanted) {
+                    fields.insert(field);
+                }
+            }
         }
     }
     if fields.is_empty() {
@@ -212,7 +221,7 @@ fn one_table<'a>(
         let field = readable(table, &want.name, want.data_type?)?;
         // After a cast, further values may equal the best.
         let is_as_wanted = Some(column_type(field.field_type)) == want.data_type;
-        let field = fields.iter().position(|other| *other == field)?;
+        let field = fields.position(&field)?;
         is_as_wanted.then_some(Best { field, ..best })
     });
     let types: Vec<Option<DataType>> = request.wants.iter().map(|want| want.data_type).collect();
@@ -223,7 +232,7 @@ fn one_table<'a>(
         dimensions: request.dimensions.clone(),
         descending: !request.ascending,
         output: Output::Rows {
-            fields,
+            fields: fields.into_vec(),
             tags,
             limit: request.limit,
             best,
@@ -241,7 +250,7 @@ fn one_table<'a>(
 fn origins_of(
     table: &Table,
     request: &Request,
-    fields: &[FieldRef],
+    fields: &DistinctList<FieldRef>,
     tags: &[String],
 ) -> Vec<Origin> {
     let origin_of = |want: &Want| match want.data_type {
@@ -256,7 +265,7 @@ fn origins_of(
         }
         None => Origin::Missing,
         Some(wanted) => readable(table, &want.name, wanted)
-            .and_then(|field| fields.iter().position(|other| *other == field))
+            .and_then(|field| fields.position(&field))
             .map_or(Origin::Missing, Origin::Scanned),
     };
     request.wants.iter().map(origin_of).collect()

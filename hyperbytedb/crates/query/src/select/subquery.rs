@@ -1,5 +1,6 @@
 //! Runs a subquery and returns its result as the rows of the outer `SELECT`.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use influxql::ast::{DataType, Expr, Fill};
@@ -126,24 +127,39 @@ fn filtered<'a>(
     })))
 }
 
-/// Finds a requested column by the names of the subquery's items before these were made unique.
-fn origin(inner: &Select, want: &Want, dimensions: &[String]) -> Origin {
+/// The indices of a subquery's columns, by the names of its items before these were made unique.
+fn column_indices(inner: &Select) -> HashMap<&str, usize> {
+    let names = inner.fields.iter().flat_map(|item| {
+        let companions = companions(&item.expr)
+            .iter()
+            .map(|companion| match companion {
+                Expr::VarRef { name, .. } => Some(name.as_str()),
+                _ => None,
+            });
+        std::iter::once(Some(item.name.as_str())).chain(companions)
+    });
+    let mut indices = HashMap::new();
+    for (index, name) in names.enumerate() {
+        if let Some(name) = name {
+            indices.entry(name).or_insert(index);
+        }
+    }
+    indices
+}
+
+/// Finds a requested column among the columns and dimensions of a subquery.
+fn origin(
+    inner: &Select,
+    columns: &HashMap<&str, usize>,
+    want: &Want,
+    dimensions: &[String],
+) -> Origin {
     let dimension = dimensions.iter().position(|key| *key == want.name);
     if want.hidden {
         return dimension.map_or(Origin::Missing, Origin::Tag);
     }
-    let mut offset = 0;
-    for (place, item) in inner.fields.iter().enumerate() {
-        if item.name == want.name {
-            return Origin::Column(place + offset);
-        }
-        let companions = companions(&item.expr);
-        for (companion, arg) in companions.iter().enumerate() {
-            if matches!(arg, Expr::VarRef { name, .. } if *name == want.name) {
-                return Origin::Column(place + offset + companion + 1);
-            }
-        }
-        offset += companions.len();
+    if let Some(index) = columns.get(want.name.as_str()) {
+        return Origin::Column(*index);
     }
     let own = inner.dimensions.contains(&want.name);
     match dimension {
@@ -158,10 +174,11 @@ fn mapped<'a>(
     request: &Request,
     dimensions: &[String],
 ) -> Blocks<'a> {
+    let columns = column_indices(inner);
     let origins: Vec<(Origin, Option<DataType>)> = request
         .wants
         .iter()
-        .map(|want| (origin(inner, want, dimensions), want.data_type))
+        .map(|want| (origin(inner, &columns, want, dimensions), want.data_type))
         .collect();
     let keeps_types = request.keeps_types;
     Box::new(blocks.map(move |block| {

@@ -57,7 +57,7 @@ pub(crate) fn visit_points(
     while let Some(mut portion) = walk.next_portion()? {
         portion.rows = compared.retyped.cast(portion.rows);
         let (mut batch, _) = batch_of(name, portion, &compared.columns);
-        if !compared.retyped.0.is_empty() {
+        if !compared.retyped.is_empty() {
             // A cast may hide the only value of a point.
             batch.tables.iter_mut().for_each(remove_empty_rows);
         }

@@ -1,6 +1,6 @@
 //! The catalog's description of a Parquet file.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -88,13 +88,27 @@ impl FileEntry {
     /// Returns true if a column may have a value in a range of time (both ends included).
     #[must_use]
     pub fn has_values(&self, physical: &str, time: (i64, i64)) -> bool {
+        self.has_rows(time) && self.column_test(1)(physical) && self.spans_meet(physical, time)
+    }
+
+    /// As [`FileEntry::has_values`], for a column that the file has and a range in which it has rows.
+    #[must_use]
+    pub fn spans_meet(&self, physical: &str, time: (i64, i64)) -> bool {
         let meets = |(from, to): &(i64, i64)| *from <= time.1 && *to >= time.0;
-        self.has_rows(time)
-            && self.columns.iter().any(|own| own.physical == physical)
-            && self
-                .column_spans
-                .get(physical)
-                .is_none_or(|spans| spans.iter().any(meets))
+        let spans = self.column_spans.get(physical);
+        spans.is_none_or(|spans| spans.iter().any(meets))
+    }
+
+    /// Returns a test of whether the file has a column with a physical name, fit for the given number of calls.
+    pub fn column_test(&self, calls: usize) -> impl Fn(&str) -> bool {
+        /// Fewer searches take less time than building a set.
+        const INDEXED_CALLS_MIN: usize = 32;
+        let names = || self.columns.iter().map(|column| column.physical.as_str());
+        let set: Option<HashSet<&str>> = (calls >= INDEXED_CALLS_MIN).then(|| names().collect());
+        move |physical| match &set {
+            Some(set) => set.contains(physical),
+            None => names().any(|name| name == physical),
+        }
     }
 
     /// The column of one of the file's tags.

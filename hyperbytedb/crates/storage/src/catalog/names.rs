@@ -4,9 +4,9 @@
 //! catalog keys, in paths, and between nodes. Entries that were written before a rename therefore need no translation,
 //! whenever and wherever they arrive.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use rpds::{RedBlackTreeMapSync, VectorSync};
 use serde::{Deserialize, Serialize};
 
 use crate::clock::Version;
@@ -21,21 +21,25 @@ pub struct Rename {
     pub forward_until_ns: i64,
 }
 
-/// A one-to-one mapping between current and stored names. The catalog keeps the renames that it follows from. Cheap to
-/// clone.
+/// A one-to-one mapping between current and stored names. The catalog keeps the renames that it follows from.
+///
+/// Every write and every schema change works on a copy. The collections are persistent, so that neither a copy nor a
+/// change of one takes longer the more renames there have been.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<Rename>", into = "Vec<Rename>")]
 pub struct MeasurementNames(Arc<Mapping>);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Mapping {
-    renames: Vec<Rename>,
+    renames: VectorSync<Rename>,
     /// Stored names by current name. All other names map to themselves.
-    stored: BTreeMap<String, String>,
+    stored: RedBlackTreeMapSync<String, String>,
     /// The inverse of `stored`.
-    current: BTreeMap<String, String>,
+    current: RedBlackTreeMapSync<String, String>,
     /// By old name: the stored name of the measurement that had it, and the index of its rename.
-    old: BTreeMap<String, (String, usize)>,
+    old: RedBlackTreeMapSync<String, (String, usize)>,
+    /// For a measurement whose name a rename has given to another one: that other one. Both by their stored names.
+    successors: RedBlackTreeMapSync<String, String>,
 }
 
 /// A name that nothing has had before, and that every node derives alike.
@@ -45,10 +49,15 @@ pub fn unused_name(name: &str, version: Version) -> String {
 }
 
 impl MeasurementNames {
-    /// All renames, oldest first.
+    /// The renames from an index on, oldest first.
+    pub fn renames_from(&self, index: usize) -> impl Iterator<Item = &Rename> {
+        (index..self.len()).filter_map(|index| self.0.renames.get(index))
+    }
+
+    /// The number of renames.
     #[must_use]
-    pub fn renames(&self) -> &[Rename] {
-        &self.0.renames
+    pub fn len(&self) -> usize {
+        self.0.renames.len()
     }
 
     /// Returns true if no measurement was ever renamed.
@@ -80,33 +89,53 @@ impl MeasurementNames {
         self.0.old.contains_key(name)
     }
 
-    /// The measurement that takes the writes to an old name.
+    /// The measurement that takes the writes to an old name. If the renamed measurement was dropped and another one has
+    /// taken its name, it is that one.
     #[must_use]
     pub fn forwarded(&self, name: &str, now_ns: i64) -> Option<&str> {
-        let (stored, rename) = self.0.old.get(name)?;
-        (now_ns < self.0.renames[*rename].forward_until_ns).then(|| self.current(stored))
+        let (renamed, index) = self.0.old.get(name)?;
+        if now_ns >= self.0.renames[*index].forward_until_ns {
+            return None;
+        }
+        let successors = std::iter::successors(Some(renamed), |stored| {
+            self.0.successors.get(stored.as_str())
+        });
+        successors.last().map(|stored| self.current(stored))
     }
 
-    /// Ends the forwarding of an old name.
-    pub(crate) fn release(&mut self, name: &str) {
-        if let Some(rename) = self.0.old.get(name).map(|(_, rename)| *rename) {
-            Arc::make_mut(&mut self.0).renames[rename].forward_until_ns = 0;
-        }
+    /// The stored names of the measurements whose name the renames from an index on have changed.
+    pub(crate) fn affected_from(&self, index: usize) -> impl Iterator<Item = String> {
+        let names = self.renames_from(index).flat_map(|rename| {
+            [&rename.from, &rename.to].map(|name| [name.clone(), unused_name(name, rename.version)])
+        });
+        names.flatten().map(|name| self.stored(&name).to_string())
+    }
+
+    /// Ends the forwarding of an old name. Returns the index of the rename that this has changed.
+    pub(crate) fn release(&mut self, name: &str) -> Option<usize> {
+        let (_, index) = *self.0.old.get(name)?;
+        let rename = Arc::make_mut(&mut self.0).renames.get_mut(index)?;
+        rename.forward_until_ns = 0;
+        Some(index)
     }
 
     /// Renames a measurement.
     pub(crate) fn push(&mut self, rename: Rename) {
         let Rename { from, to, .. } = &rename;
-        let old = (self.stored(from).to_string(), self.0.renames.len());
+        let (renamed, displaced) = (self.stored(from).to_string(), self.stored(to).to_string());
         // A node that has not heard of the rename may accept points under the new name. They must stay readable.
         self.swap(to, &unused_name(to, rename.version));
         self.swap(from, to);
         // A later measurement with the old name gets a directory that begins with that name.
         self.swap(from, &unused_name(from, rename.version));
         let mapping = Arc::make_mut(&mut self.0);
-        mapping.old.remove(to);
-        mapping.old.insert(from.clone(), old);
-        mapping.renames.push(rename);
+        // In this order, the renamed measurement ends every chain that leads to it, so there is no cycle.
+        mapping.successors.insert_mut(displaced, renamed.clone());
+        mapping.successors.remove_mut(&renamed);
+        mapping.old.remove_mut(to);
+        let index = mapping.renames.len();
+        mapping.old.insert_mut(from.clone(), (renamed, index));
+        mapping.renames.push_back_mut(rename);
     }
 
     fn swap(&mut self, one: &str, other: &str) {
@@ -114,8 +143,8 @@ impl MeasurementNames {
         let swapped = swapped.map(|(name, stored)| (name.to_string(), stored.to_string()));
         let mapping = Arc::make_mut(&mut self.0);
         for (name, stored) in swapped {
-            mapping.current.insert(stored.clone(), name.clone());
-            mapping.stored.insert(name, stored);
+            mapping.current.insert_mut(stored.clone(), name.clone());
+            mapping.stored.insert_mut(name, stored);
         }
     }
 }
@@ -130,7 +159,7 @@ impl From<Vec<Rename>> for MeasurementNames {
 
 impl From<MeasurementNames> for Vec<Rename> {
     fn from(names: MeasurementNames) -> Self {
-        names.renames().to_vec()
+        names.renames_from(0).cloned().collect()
     }
 }
 
@@ -162,7 +191,26 @@ mod tests {
         assert_eq!(names.forwarded("a", 9), None);
     }
 
+    #[test]
+    fn old_name_is_forwarded_to_the_measurement_that_replaced_its_target() {
+        let names = names_after(&[("a", "b"), ("x", "b"), ("y", "b"), ("b", "c")]);
+        for old in ["a", "x", "y", "b"] {
+            assert_eq!(names.forwarded(old, 9), Some("c"), "{old}");
+        }
+    }
+
     proptest! {
+        #[test]
+        fn writes_are_never_forwarded_to_a_generated_or_old_name(
+            renames in proptest::collection::vec(("[a-d]", "[a-d]"), 0..12),
+        ) {
+            let renames: Vec<_> = renames.into_iter().filter(|(from, to)| from != to).collect();
+            let names = names_after(&renames);
+            for target in ["a", "b", "c", "d"].iter().filter_map(|old| names.forwarded(old, 9)) {
+                prop_assert!(!target.contains('~') && !names.is_old(target), "{}", target);
+            }
+        }
+
         #[test]
         fn every_stored_measurement_has_exactly_one_name(
             renames in proptest::collection::vec(("[a-d]", "[a-d]"), 0..12),

@@ -1,6 +1,6 @@
 //! Catalog changes that are applied together, and the keys of their records.
 //!
-//! Keys of tables and tombstones consist of stored names, all others of current ones.
+//! Keys of tables, tombstones and renames consist of stored names, all others of current ones.
 
 use rocksdb::WriteBatch;
 use serde::Serialize;
@@ -8,12 +8,14 @@ use serde::Serialize;
 use super::applied::{Applied, AppliedResult, RESULTS_KEPT};
 use super::database::Database;
 use super::file::FileEntry;
+use super::names::MeasurementNames;
 use super::record::{LastRun, TableName, Tombstone, User};
 use super::{
-    APPLIED, DATABASE, FILE, FORMAT_ALTERED, FORMAT_WITH_FIELDS, GARBAGE, Garbage, IDENTITY,
-    Identity, LAST_RUN, NEW, POSITION, Position, RESULT, SERIES, SUMS, SYNCING, TABLE, TOMBSTONE,
-    TableRecord, USER, WATERMARKS,
+    APPLIED, CLOCK, DATABASE, FILE, FORMAT_ALTERED, FORMAT_RENAME_RECORDS, FORMAT_WITH_FIELDS,
+    GARBAGE, Garbage, IDENTITY, Identity, LAST_RUN, NEW, POSITION, Position, RENAME, RESULT,
+    SERIES, SUMS, SYNCING, TABLE, TOMBSTONE, TableRecord, USER, WATERMARKS,
 };
+use crate::clock::trust::ClockRecord;
 use crate::wal::Watermarks;
 
 /// Changes that are applied together, all or none.
@@ -107,11 +109,38 @@ impl CatalogTransaction {
         self.batch.put(place, encode(result));
     }
 
+    pub fn clock(&mut self, record: &ClockRecord) {
+        self.batch.put([CLOCK], encode(record));
+    }
+
+    /// Writes a database with all renames of its measurements.
     pub fn database(&mut self, database: &Database) {
+        self.update_database(database);
+        self.remove_prefix(&database_key(RENAME, database.stored_name()));
+        for index in 0..database.measurement_names.len() {
+            self.rename(database, index);
+        }
+    }
+
+    /// Writes a database without the renames of its measurements, which have records of their own.
+    pub fn update_database(&mut self, database: &Database) {
+        let record = Database {
+            measurement_names: MeasurementNames::default(),
+            ..database.clone()
+        };
         self.batch
-            .put(database_key(DATABASE, &database.name), encode(database));
+            .put(database_key(DATABASE, &database.name), encode(&record));
         if database.is_altered() {
-            self.format = FORMAT_ALTERED;
+            self.format = self.format.max(FORMAT_ALTERED);
+        }
+    }
+
+    /// Writes the rename of a measurement, by its index among those of the database.
+    pub fn rename(&mut self, database: &Database, index: usize) {
+        if let Some(rename) = database.measurement_names.renames_from(index).next() {
+            let key = with_number(database_key(RENAME, database.stored_name()), index as u64);
+            self.batch.put(key, encode(rename));
+            self.format = self.format.max(FORMAT_RENAME_RECORDS);
         }
     }
 
@@ -126,7 +155,7 @@ impl CatalogTransaction {
     /// Removes a database with all its records. Its files become garbage.
     pub fn remove_database(&mut self, database: &Database) {
         self.remove_database_name(&database.name);
-        for kind in [TABLE, SERIES, FILE, SUMS, TOMBSTONE] {
+        for kind in [TABLE, SERIES, FILE, SUMS, TOMBSTONE, RENAME] {
             self.remove_prefix(&database_key(kind, database.stored_name()));
         }
     }

@@ -1,115 +1,189 @@
-//! Decides whether the wall clock is trusted when it says that points have expired. Points that were removed because a
-//! clock jumped ahead do not come back when it is corrected.
+//! Decides whether the wall clock may be used to expire points. Points that were removed because the clock jumped ahead
+//! do not come back when it is corrected, so a clock that is far ahead of the expected time is suspect.
+//!
+//! The expected time is the last trusted reading plus the time that the monotonic clock has measured since. A suspect
+//! clock is trusted again when it is corrected, when an operator confirms it, or after the node has watched it run
+//! steadily for a day. The last case keeps the disk of a node that was merely off for a month from filling up.
+//!
+//! The state is stored in the catalog as a [`ClockRecord`]. It cannot be derived from the data, because writes under a
+//! wrong clock get versions from that clock.
 
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 
-/// The maximum that the clock may be ahead of the expected time, and the time for which it is not trusted if it exceeds
-/// that. A clock that stays ahead for that long counts as right.
-#[derive(Debug, Clone, Copy)]
-struct Bound {
-    ahead_ns: i64,
-    doubted: Duration,
-}
-
-const HOUR: Duration = Duration::from_secs(3600);
-const HOUR_NS: i64 = 3_600_000_000_000;
+const MINUTE_NS: i64 = 60_000_000_000;
+const HOUR_NS: i64 = 60 * MINUTE_NS;
 
 /// 2020: a clock that shows less has not been set yet.
 const SET_NS: i64 = 18_262 * 24 * HOUR_NS;
+/// How far the clock may stray between two checks, whose distance is measured.
+const DRIFT_MAX_NS: i64 = HOUR_NS;
+/// How far the clock may advance while the node is off, which nothing measures.
+const DOWNTIME_MAX_NS: i64 = 7 * 24 * HOUR_NS;
+/// The running time after which a steady suspect clock counts as right.
+const PROBATION: Duration = Duration::from_secs(24 * 3600);
 
-/// After a start, since it is unknown how long the node was off.
-const SINCE_START: Bound = Bound {
-    ahead_ns: 7 * 24 * HOUR_NS,
-    doubted: HOUR,
-};
-/// Between two checks, since the time between them is measured.
-const SINCE_LOOK: Bound = Bound {
-    ahead_ns: HOUR_NS,
-    doubted: HOUR.saturating_mul(24),
-};
-
-/// The last trusted time of the wall clock.
-#[derive(Debug, Default)]
-pub struct ClockTrust(Mutex<Option<Known>>);
-
-#[derive(Debug)]
-struct Known {
-    /// Nanoseconds since 1970, at the moment `at`.
-    time_ns: i64,
-    at: Instant,
-    bound: Bound,
-    doubted_since: Option<Instant>,
+/// Both clocks at one moment.
+#[derive(Debug, Clone, Copy)]
+pub struct ClockReading {
+    /// Nanoseconds since 1970.
+    pub wall_ns: i64,
+    pub monotonic: Instant,
 }
 
-impl Known {
-    fn believed(time_ns: i64, at: Instant) -> Self {
-        Self {
-            time_ns,
-            at,
-            bound: SINCE_LOOK,
-            doubted_since: None,
+/// The part of [`ClockTrust`] that survives restarts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClockRecord {
+    /// The expected time when the record was made, in nanoseconds since 1970.
+    pub trusted_ns: i64,
+    pub suspect: Option<SuspectRecord>,
+}
+
+/// The last reading of a suspect clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SuspectRecord {
+    pub wall_ns: i64,
+    /// How long the node has seen this clock run steadily.
+    pub steady_secs: u64,
+}
+
+impl ClockRecord {
+    /// Returns true if the record differs enough from the stored one to be worth a catalog write.
+    pub fn supersedes(&self, stored: &Self) -> bool {
+        match (self.suspect, stored.suspect) {
+            (None, None) => self.trusted_ns.abs_diff(stored.trusted_ns) >= HOUR_NS.unsigned_abs(),
+            (Some(new), Some(old)) => new.wall_ns.abs_diff(old.wall_ns) >= MINUTE_NS.unsigned_abs(),
+            _ => true,
         }
     }
+}
+
+/// An earlier reading, from which the current time is predicted.
+#[derive(Debug, Clone, Copy)]
+struct Reference {
+    reading: ClockReading,
+    /// How far the clock may be ahead of the prediction.
+    tolerance_ns: i64,
+}
+
+impl Reference {
+    fn measured(reading: ClockReading) -> Self {
+        Self {
+            reading,
+            tolerance_ns: DRIFT_MAX_NS,
+        }
+    }
+
+    fn before_start(wall_ns: i64, start: Instant) -> Self {
+        Self {
+            reading: ClockReading {
+                wall_ns,
+                monotonic: start,
+            },
+            tolerance_ns: DOWNTIME_MAX_NS,
+        }
+    }
+
+    fn age(&self, now: Instant) -> Duration {
+        now.saturating_duration_since(self.reading.monotonic)
+    }
+
+    fn expected_ns(&self, now: Instant) -> i64 {
+        let age_ns = i64::try_from(self.age(now).as_nanos()).unwrap_or(i64::MAX);
+        self.reading.wall_ns.saturating_add(age_ns)
+    }
+
+    fn lead_ns(&self, now: ClockReading) -> i64 {
+        now.wall_ns.saturating_sub(self.expected_ns(now.monotonic))
+    }
+
+    fn has_jumped_ahead(&self, now: ClockReading) -> bool {
+        self.lead_ns(now) > self.tolerance_ns
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Suspect {
+    reference: Reference,
+    steady: Duration,
+}
+
+/// What is known about the wall clock.
+#[derive(Debug, Default)]
+pub struct ClockTrust {
+    /// `None` until a node without data has seen a clock that is set.
+    trusted: Option<Reference>,
+    suspect: Option<Suspect>,
 }
 
 impl ClockTrust {
-    /// Sets the time of the newest write at startup, in nanoseconds since 1970.
-    pub fn start(&self, newest_ns: i64, now: Instant) {
-        *self.0.lock() = Some(Known {
-            bound: SINCE_START,
-            ..Known::believed(newest_ns, now)
-        });
+    /// The state at the start of a node.
+    pub fn resume(record: ClockRecord, start: Instant) -> Self {
+        Self {
+            trusted: (record.trusted_ns >= SET_NS)
+                .then(|| Reference::before_start(record.trusted_ns, start)),
+            suspect: record.suspect.map(|suspect| Suspect {
+                reference: Reference::before_start(suspect.wall_ns, start),
+                steady: Duration::from_secs(suspect.steady_secs),
+            }),
+        }
     }
 
-    /// Returns true if points may be removed based on the time that the clock shows now.
-    pub fn is_trusted(&self, shown_ns: i64, now: Instant) -> bool {
-        let mut known = self.0.lock();
-        let Some(held) = known.as_mut() else {
-            *known = Some(Known::believed(shown_ns, now));
-            return true;
-        };
-        let since = |then| now.saturating_duration_since(then);
-        let passed = i64::try_from(since(held.at).as_nanos()).unwrap_or(i64::MAX);
-        let ahead_ns = shown_ns.saturating_sub(held.time_ns.saturating_add(passed));
-        if ahead_ns > held.bound.ahead_ns {
-            let doubted_since = *held.doubted_since.get_or_insert_with(|| {
-                tracing::error!(
-                    hours = ahead_ns / HOUR_NS,
-                    "the wall clock is too far ahead of the expected time: expired points stay on the disk for \
-                     {} hours, unless the clock is corrected or confirmed earlier",
-                    held.bound.doubted.as_secs() / 3600
-                );
-                now
-            });
-            if since(doubted_since) < held.bound.doubted {
-                return false;
-            }
-        } else if ahead_ns < -held.bound.ahead_ns {
-            held.doubted_since = None;
-            // Setting the clock for the first time is no jump. A clock that went back may later jump ahead again, to
-            // the time of earlier writes.
-            if shown_ns >= SET_NS {
-                *held = Known::believed(shown_ns, now);
-            }
+    /// Takes a reading into account. Returns true if points may be expired by it.
+    pub fn check(&mut self, now: ClockReading) -> bool {
+        if now.wall_ns < SET_NS {
+            // Such a time expires nothing, and setting the clock later is no jump.
             return true;
         }
-        *held = Known::believed(shown_ns, now);
-        true
+        match self.steady_time_if_suspect(now) {
+            Some(steady) if steady < PROBATION => {
+                let reference = Reference::measured(now);
+                self.suspect = Some(Suspect { reference, steady });
+                false
+            }
+            _ => {
+                self.confirm(now);
+                true
+            }
+        }
     }
 
-    /// Accepts the time that the clock shows now as right.
-    pub fn confirm(&self, shown_ns: i64, now: Instant) {
-        *self.0.lock() = Some(Known::believed(shown_ns, now));
+    /// How long a suspect clock has run steadily; `None` if the clock is plausible.
+    fn steady_time_if_suspect(&self, now: ClockReading) -> Option<Duration> {
+        match self.suspect {
+            Some(suspect) if suspect.reference.has_jumped_ahead(now) => Some(Duration::ZERO),
+            Some(suspect) if suspect.reference.lead_ns(now) >= -DRIFT_MAX_NS => {
+                Some(suspect.steady + suspect.reference.age(now.monotonic))
+            }
+            _ => self
+                .trusted?
+                .has_jumped_ahead(now)
+                .then_some(Duration::ZERO),
+        }
     }
 
-    /// Returns true if the clock was not trusted at the last check.
-    pub fn is_doubted(&self) -> bool {
-        let known = self.0.lock();
-        known
-            .as_ref()
-            .is_some_and(|known| known.doubted_since.is_some())
+    /// Accepts a reading as right.
+    pub fn confirm(&mut self, now: ClockReading) {
+        self.trusted = Some(Reference::measured(now));
+        self.suspect = None;
+    }
+
+    /// The whole hours by which a reading is ahead of the expected time.
+    pub fn hours_ahead(&self, now: ClockReading) -> i64 {
+        self.trusted
+            .map_or(0, |trusted| trusted.lead_ns(now) / HOUR_NS)
+    }
+
+    /// The state to store; `None` as long as nothing is known.
+    pub fn record(&self, now: Instant) -> Option<ClockRecord> {
+        Some(ClockRecord {
+            trusted_ns: self.trusted?.expected_ns(now),
+            suspect: self.suspect.map(|suspect| SuspectRecord {
+                wall_ns: suspect.reference.reading.wall_ns,
+                steady_secs: suspect.steady.as_secs(),
+            }),
+        })
     }
 }
 
@@ -120,64 +194,101 @@ mod tests {
     const DAY_NS: i64 = 24 * HOUR_NS;
     const NOON: i64 = 20_000 * DAY_NS;
 
-    /// Checks a clock some hours after the first check.
-    struct Looks(ClockTrust, Instant);
+    /// A node whose clock was trusted at `NOON`.
+    struct Node {
+        trust: ClockTrust,
+        now: ClockReading,
+    }
 
-    impl Looks {
-        fn look(&self, hours: u32, shown_ns: i64) -> bool {
-            self.0.is_trusted(shown_ns, self.1 + HOUR * hours)
+    impl Node {
+        fn new() -> Self {
+            let now = ClockReading {
+                wall_ns: NOON,
+                monotonic: Instant::now(),
+            };
+            let mut trust = ClockTrust::default();
+            assert!(trust.check(now));
+            Self { trust, now }
+        }
+
+        fn run(&mut self, hours: u64) -> bool {
+            self.now.monotonic += Duration::from_secs(hours * 3600);
+            self.jump(hours as i64 * HOUR_NS)
+        }
+
+        fn jump(&mut self, ns: i64) -> bool {
+            self.now.wall_ns += ns;
+            self.trust.check(self.now)
+        }
+
+        fn restart(&mut self, downtime_ns: i64) -> bool {
+            let record = self.trust.record(self.now.monotonic).unwrap();
+            self.trust = ClockTrust::resume(record, self.now.monotonic);
+            self.jump(downtime_ns)
         }
     }
 
-    fn looks() -> Looks {
-        Looks(ClockTrust::default(), Instant::now())
+    #[test]
+    fn clock_that_jumped_is_trusted_after_a_steady_day() {
+        let mut node = Node::new();
+        assert!(node.run(5));
+        assert!(!node.jump(400 * DAY_NS));
+        assert!(!node.run(23));
+        assert!(node.run(1));
+        assert!(node.run(1));
     }
 
     #[test]
-    fn a_clock_that_jumps_ahead_is_believed_a_day_later() {
-        let looks = looks();
-        assert!(looks.look(0, NOON));
-        assert!(looks.look(5, NOON + 5 * HOUR_NS));
-        let jumped = NOON + 400 * DAY_NS;
-        assert!(!looks.look(6, jumped));
-        assert!(looks.0.is_doubted());
-        assert!(!looks.look(29, jumped + 23 * HOUR_NS));
-        assert!(looks.look(30, jumped + 24 * HOUR_NS));
-        assert!(!looks.0.is_doubted());
-        assert!(looks.look(31, jumped + 25 * HOUR_NS));
+    fn corrected_or_confirmed_clock_is_trusted_at_once() {
+        let mut node = Node::new();
+        assert!(!node.jump(400 * DAY_NS));
+        assert!(node.jump(-400 * DAY_NS));
+        assert!(!node.jump(400 * DAY_NS));
+        node.trust.confirm(node.now);
+        assert!(node.run(1));
     }
 
     #[test]
-    fn a_clock_that_is_set_right_or_confirmed_is_believed_at_once() {
-        let looks = looks();
-        assert!(looks.look(0, NOON));
-        assert!(!looks.look(1, NOON + 400 * DAY_NS));
-        assert!(looks.look(2, NOON + 2 * HOUR_NS));
-        assert!(!looks.0.is_doubted());
-        assert!(!looks.look(3, NOON + 400 * DAY_NS));
-        looks.0.confirm(NOON + 400 * DAY_NS, looks.1 + HOUR * 3);
-        assert!(looks.look(4, NOON + 400 * DAY_NS + HOUR_NS));
+    fn restart_keeps_suspicion_of_a_jump_shorter_than_a_plausible_downtime() {
+        let mut node = Node::new();
+        assert!(!node.jump(3 * DAY_NS));
+        assert!(!node.restart(0));
+        assert!(!node.restart(2 * DAY_NS));
+        assert!(node.restart(-5 * DAY_NS));
     }
 
     #[test]
-    fn a_clock_that_jumps_to_where_it_has_been_is_doubted_again() {
-        let looks = looks();
-        let ahead = NOON + 900 * DAY_NS;
-        looks.0.start(ahead, looks.1);
-        assert!(looks.look(0, NOON));
-        assert!(!looks.look(1, ahead));
+    fn probation_counts_running_time_across_restarts() {
+        let mut node = Node::new();
+        assert!(!node.restart(30 * DAY_NS));
+        assert!(!node.run(12));
+        assert!(!node.restart(3 * DAY_NS));
+        assert!(!node.run(11));
+        assert!(node.run(1));
     }
 
     #[test]
-    fn a_node_may_have_been_off_for_days_and_its_clock_be_set_late() {
-        let looks = looks();
-        looks.0.start(NOON, looks.1);
-        assert!(looks.look(0, 0), "not set yet: nothing is expired then");
-        assert!(looks.look(1, NOON + 6 * DAY_NS));
-        assert!(!looks.look(2, NOON + 7 * DAY_NS), "now it is known");
-        let looks = self::looks();
-        looks.0.start(NOON, looks.1);
-        assert!(!looks.look(0, NOON + 30 * DAY_NS));
-        assert!(looks.look(1, NOON + 30 * DAY_NS + HOUR_NS));
+    fn second_jump_restarts_probation() {
+        let mut node = Node::new();
+        assert!(!node.restart(30 * DAY_NS));
+        assert!(!node.run(23));
+        assert!(!node.jump(400 * DAY_NS));
+        assert!(!node.run(23));
+    }
+
+    #[test]
+    fn clock_that_returns_to_an_earlier_future_is_suspect() {
+        let mut node = Node::new();
+        assert!(node.jump(-900 * DAY_NS));
+        assert!(!node.jump(900 * DAY_NS));
+    }
+
+    #[test]
+    fn clock_that_is_set_late_is_compared_with_the_time_before_the_start() {
+        for (days, is_trusted) in [(6, true), (8, false)] {
+            let mut node = Node::new();
+            assert!(node.restart(-NOON));
+            assert_eq!(node.jump(NOON + days * DAY_NS), is_trusted);
+        }
     }
 }

@@ -287,16 +287,16 @@ impl<'a> Outputs<'a> {
     fn spec(&self, piece: usize) -> FileSpec {
         let files = &self.inputs.files;
         let keep_versions = self.state.config.layout.keep_versions;
+        let calls = self.inputs.columns.len();
+        let tests: Vec<_> = files.iter().map(|file| file.column_test(calls)).collect();
         let is_in = |definition: &ColumnDef| {
             let stones = &self.inputs.tombstones;
             let is_dropped = |newest| {
                 let mut stones = stones.iter();
                 stones.any(|stone| stone.drops_field(&definition.name, newest))
             };
-            files.iter().any(|file| {
-                let mut columns = file.columns.iter();
-                columns.any(|own| own.physical == definition.physical)
-                    && !is_dropped(file.max_version)
+            files.iter().zip(&tests).any(|(file, has_column)| {
+                has_column(&definition.physical) && !is_dropped(file.max_version)
             })
         };
         let columns = (0..).zip(&self.inputs.columns);
@@ -368,6 +368,14 @@ fn replace(
     }
     if inputs.kept_since > i64::MIN {
         table.note_lost_rows();
+        let name = table.name();
+        tracing::info!(
+            database = name.database,
+            policy = name.policy,
+            measurement = name.measurement,
+            before_ns = inputs.kept_since,
+            "a compaction removed expired points"
+        );
     }
     Ok(written)
 }

@@ -3,6 +3,7 @@
 use crate::catalog::CatalogTransaction;
 use crate::catalog::applied::{Applied, AppliedResult, Refusal};
 use crate::catalog::change::Change;
+use crate::catalog::pin::DatabasePin;
 use crate::clock::Version;
 use crate::ddl::delete::Delete;
 use crate::ddl::{
@@ -115,6 +116,8 @@ pub struct OrderedEntry {
     /// The lowest version that the change may get.
     pub version: Version,
     pub content: OrderedContent,
+    /// A change is refused unless these names still denote the same databases.
+    pub pins: Vec<DatabasePin>,
 }
 
 /// The content of an entry.
@@ -204,6 +207,7 @@ fn apply_once(state: &EngineState, entry: &OrderedEntry) -> Result<Option<Refusa
     let order = Order {
         version: Some(next.version),
         entry: Some((&next, &result)),
+        pins: &entry.pins,
     };
     let refused = match change.map(|change| perform(state, &order, change)) {
         None => result.refused.clone(),
@@ -223,6 +227,7 @@ fn apply_once(state: &EngineState, entry: &OrderedEntry) -> Result<Option<Refusa
         };
         let order = Order {
             entry: Some((&unchanged, &noted)),
+            pins: &[],
             ..order
         };
         order.commit(state, CatalogTransaction::default())?;

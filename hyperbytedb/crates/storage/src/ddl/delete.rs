@@ -85,7 +85,7 @@ pub(crate) fn delete(state: &EngineState, order: &Order<'_>, delete: &Delete<'_>
         let mut changes = CatalogTransaction::default();
         let covered = add_tombstone(state, &mut changes, database, &stone);
         if let Some(record) = &record {
-            changes.database(record);
+            changes.update_database(record);
         }
         order.commit(state, changes)?;
         let mut schema = state.schema.write();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::catalog::CatalogTransaction;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate, TableName};
 use crate::ddl::delete::{Delete, add_tombstone, bind, draft, stamp, watched};
-use crate::ddl::{Order, discard, remove_files, save};
+use crate::ddl::{Order, discard, remove_files, save_with};
 use crate::error::Result;
 use crate::state::EngineState;
 use crate::table::Table;
@@ -30,21 +30,23 @@ pub(crate) fn drop_measurement(
     let (stone, later) = {
         let positions = state.positions.lock();
         let (mut record, tables) = bind(state, database, &mut stone)?;
-        record.measurement_names.release(measurement);
+        let mut changes = CatalogTransaction::default();
+        if let Some(index) = record.measurement_names.release(measurement) {
+            changes.rename(&record, index);
+        }
         record.forget_types(measurement, |_| true);
         let database = &record.stored_name().to_string();
         stamp(state, &mut stone, order.version, positions.visible);
         let stone = Arc::new(stone);
         if tables.is_empty() && !state.config.layout.keep_versions {
-            return save(state, order, record);
+            return save_with(state, order, record, changes);
         }
         // Tables with later writes from another node stay.
         let version = stone.tombstone.version;
         let (later, whole): (Vec<Arc<Table>>, Vec<Arc<Table>>) = tables
             .into_iter()
             .partition(|table| table.read().max_version() >= version);
-        let mut changes = CatalogTransaction::default();
-        changes.database(&record);
+        changes.update_database(&record);
         let covered = add_tombstone(state, &mut changes, database, &stone);
         for table in &whole {
             changes.remove_table(&table.stored);

@@ -71,7 +71,7 @@ pub(crate) fn drop_policy(
         .subscriptions
         .retain(|subscription| subscription.policy != name);
     let mut changes = CatalogTransaction::default();
-    changes.database(&record);
+    changes.update_database(&record);
     let stored = &record.stored_name().to_string();
     let of_policy = |table: &TableName| table.database == *stored && table.policy == name;
     {

@@ -1,5 +1,7 @@
 //! ALTER DATABASE and ALTER MEASUREMENT … RENAME TO. Both change records alone, however many points there are.
 
+use std::collections::HashMap;
+
 use crate::catalog::CatalogTransaction;
 use crate::catalog::change::{MeasurementRename, NameChange};
 use crate::catalog::database::Database;
@@ -10,8 +12,10 @@ use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 use crate::table::schema::Schema;
 
-/// The maximum number of renames of measurements in one database, whose record keeps them all.
+/// The maximum number of renames of measurements in one database. They all stay in memory and in every backup.
 const RENAMES_MAX: usize = 100_000;
+/// The maximum number of forwarded old names of one database, whose record keeps them all.
+const OLD_NAMES_MAX: usize = 100;
 
 /// Renames a database. Privileges and the last runs of its continuous queries follow it.
 pub(crate) fn rename_database(
@@ -23,11 +27,20 @@ pub(crate) fn rename_database(
     let _positions = state.positions.lock();
     let now_ns = state.version_of(order.version).time_ns();
     let schema = state.schema.read();
-    schema.database(from)?;
+    let forwarded = schema.database(from)?.old_names.iter();
+    let forwarded = forwarded.filter(|(old, until)| *old != to && now_ns < **until);
+    if name.forward_ns > 0 && forwarded.count() >= OLD_NAMES_MAX {
+        return Err(StorageError::TooManyOldNames {
+            database: from.clone(),
+            limit: OLD_NAMES_MAX,
+        });
+    }
     if schema.databases.contains_key(to) {
         return Err(StorageError::DatabaseExists(to.clone()));
     }
-    let databases = edited(&schema, name, |database| {
+    let is_affected =
+        |database: &Database| database.name == *from || database.old_names.contains_key(to);
+    let databases = edited(&schema, name, is_affected, |database| {
         database
             .old_names
             .retain(|old, until| old != to && now_ns < *until);
@@ -40,14 +53,17 @@ pub(crate) fn rename_database(
     })?;
     let mut changes = CatalogTransaction::default();
     changes.remove_database_name(from);
-    databases.iter().for_each(|own| changes.database(own));
+    for database in &databases {
+        changes.update_database(database);
+    }
     let mut users = schema.users.clone();
     for user in &mut users {
-        user.privileges.remove(to);
-        if let Some(privilege) = user.privileges.remove(from) {
-            user.privileges.insert(to.clone(), privilege);
+        let (stale, moved) = (user.privileges.remove(to), user.privileges.remove(from));
+        user.privileges
+            .extend(moved.map(|privilege| (to.clone(), privilege)));
+        if stale.or(moved).is_some() {
+            changes.user(user);
         }
-        changes.user(user);
     }
     let runs = schema.last_runs.iter().filter(|((of, _), _)| of == from);
     let runs = runs.map(|((_, query), at_ns)| LastRun {
@@ -85,8 +101,8 @@ pub(crate) fn rename_measurement(
     let _positions = state.positions.lock();
     let version = state.version_of(order.version);
     let schema = state.schema.read();
-    let renames = schema.database(database)?.measurement_names.renames();
-    let unseen = renames.iter().skip(change.renames_seen as usize);
+    let renames = &schema.database(database)?.measurement_names;
+    let unseen = renames.renames_from(change.renames_seen as usize);
     let affected = unseen
         .flat_map(|other| [&other.from, &other.to])
         .find(|other| **other == name.from || **other == name.to);
@@ -99,19 +115,24 @@ pub(crate) fn rename_measurement(
             limit: RENAMES_MAX,
         });
     }
-    let databases = edited(&schema, name, |own| {
-        if own.name == *database {
-            own.measurement_names.push(Rename {
-                from: name.from.clone(),
-                to: name.to.clone(),
-                version,
-                forward_until_ns: forward_until(name, version.time_ns()).unwrap_or(0),
-            });
-        }
+    let index = renames.len();
+    let is_affected = |record: &Database| record.name == *database;
+    let databases = edited(&schema, name, is_affected, |record| {
+        record.measurement_names.push(Rename {
+            from: name.from.clone(),
+            to: name.to.clone(),
+            version,
+            forward_until_ns: forward_until(name, version.time_ns()).unwrap_or(0),
+        });
     })?;
     drop(schema);
     let mut changes = CatalogTransaction::default();
-    databases.iter().for_each(|own| changes.database(own));
+    for record in &databases {
+        changes.update_database(record);
+        if is_affected(record) {
+            changes.rename(record, index);
+        }
+    }
     order.commit(state, changes)?;
     let mut schema = state.schema.write();
     for database in databases {
@@ -125,34 +146,37 @@ fn forward_until(name: &NameChange, now_ns: i64) -> Option<i64> {
     (name.forward_ns > 0).then(|| now_ns.saturating_add(name.forward_ns))
 }
 
-/// The records that `edit` or the new texts of continuous queries change.
+/// The records that a rename changes: those that `edit` is meant for, and those with a continuous query that gets a new
+/// text.
 fn edited(
     schema: &Schema,
     name: &NameChange,
+    is_affected: impl Fn(&Database) -> bool,
     edit: impl Fn(&mut Database),
 ) -> Result<Vec<Database>> {
-    let queries = || {
-        schema
-            .databases
-            .values()
-            .flat_map(|own| &own.continuous_queries)
-    };
-    if !name
-        .queries
-        .iter()
-        .all(|text| queries().any(|query| query.text == text.old))
-    {
-        return Err(StorageError::QueryChanged);
-    }
-    let changed = schema.databases.values().filter_map(|before| {
-        let mut database = before.clone();
-        edit(&mut database);
-        for query in &mut database.continuous_queries {
-            if let Some(text) = name.queries.iter().find(|text| text.old == query.text) {
-                query.text.clone_from(&text.new);
+    let edits = name.queries.iter();
+    let mut new_texts: HashMap<&String, &String> =
+        edits.map(|text| (&text.old, &text.new)).collect();
+    let mut records = Vec::new();
+    for before in schema.databases.values() {
+        let mut queries = before.continuous_queries.iter();
+        if !is_affected(before) && !queries.any(|query| new_texts.contains_key(&query.text)) {
+            continue;
+        }
+        let mut record = before.clone();
+        if is_affected(before) {
+            edit(&mut record);
+        }
+        for query in &mut record.continuous_queries {
+            if let Some(text) = new_texts.remove(&query.text) {
+                query.text.clone_from(text);
             }
         }
-        (database != *before).then_some(database)
-    });
-    Ok(changed.collect())
+        records.push(record);
+    }
+    if new_texts.is_empty() {
+        Ok(records)
+    } else {
+        Err(StorageError::QueryChanged)
+    }
 }

@@ -93,7 +93,7 @@ pub(crate) fn recover(state: &EngineState) -> Result<()> {
         .store(load.highest_seq, Ordering::Relaxed);
     *state.schema.write() = load.schema;
     replay(state, position.flushed, known_log)?;
-    believe_clock(state);
+    state.resume_clock()?;
     quarantine::check_lengths(state)?;
     settle_deletes(state);
     orphans::sweep(state, &load.garbage)
@@ -143,17 +143,6 @@ fn settle_deletes(state: &EngineState) {
                 false => stone.settle(),
             }
         }
-    }
-}
-
-/// Tells the clock check when the newest point was written: a wall clock far ahead of that is not trusted.
-fn believe_clock(state: &EngineState) {
-    let tables = state.tables();
-    let newest = tables.iter().map(|table| table.read().max_version());
-    let newest = newest.max().unwrap_or_default();
-    if newest > Version::ZERO {
-        let now = state.monotonic.now();
-        state.retention.trust.start(newest.time_ns(), now);
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::catalog::applied::{Applied, Refusal};
 use crate::catalog::change::Change;
+use crate::catalog::pin::DatabasePin;
 use crate::catalog::record::LastRun;
 use crate::catalog::snapshot::SchemaSnapshot;
 use crate::clock::Version;
@@ -41,7 +42,19 @@ impl Engine {
     /// # Errors
     /// When the change contradicts the schema, a regular expression is invalid, or the catalog cannot be written.
     pub fn change(&self, change: &Change) -> Result<()> {
-        ddl::apply::perform(&self.state, &Order::default(), change)
+        self.change_pinned(change, &[])
+    }
+
+    /// Carries out a change if some names still denote the pinned databases.
+    ///
+    /// # Errors
+    /// As [`Engine::change`], and when a pin no longer holds.
+    pub fn change_pinned(&self, change: &Change, pins: &[DatabasePin]) -> Result<()> {
+        let order = Order {
+            pins,
+            ..Order::default()
+        };
+        ddl::apply::perform(&self.state, &order, change)
     }
 
     /// Carries out a change with a version that another node gave it. [`Engine::apply`] does this with versions that
@@ -52,7 +65,7 @@ impl Engine {
     pub fn change_ordered(&self, change: &Change, version: Version) -> Result<()> {
         let order = Order {
             version: Some(version),
-            entry: None,
+            ..Order::default()
         };
         ddl::apply::perform(&self.state, &order, change)
     }

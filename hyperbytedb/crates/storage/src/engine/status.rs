@@ -103,7 +103,7 @@ impl Engine {
             files_damaged: state.compaction.damaged(state.monotonic.now()).len(),
             files_orphaned: state.inventory.orphans.lock().len(),
             log_entries_lost: state.log_entries_lost.load(Ordering::Relaxed),
-            clock_doubted: state.retention.trust.is_doubted(),
+            clock_doubted: state.retention.is_suspended(),
             footers,
             footer_bytes,
             footer_bytes_max: state.config.footer_bytes_max,

@@ -4,13 +4,14 @@ use points::Batch;
 use tokio::sync::oneshot;
 use tracing::Instrument;
 
+use crate::catalog::pin::DatabasePin;
 use crate::engine::Engine;
 use crate::error::{Result, StorageError};
 use crate::wal::Origin;
 use crate::write::admit::{Admitted, admit};
 use crate::write::group_commit::{Commit, Pending, WriteReport};
 use crate::write::pressure::wait_for_room;
-use crate::write::target::Target;
+use crate::write::target::{OldNames, Target};
 use crate::write::validate::Rejected;
 
 /// A request to write points.
@@ -23,6 +24,18 @@ pub struct WriteRequest {
     pub origin: Origin,
     /// Whether the report contains the points that were stored.
     pub returns_stored: bool,
+    pub options: WriteOptions,
+}
+
+/// How a write deviates from that of an ordinary client.
+#[derive(Debug, Clone, Default)]
+pub struct WriteOptions {
+    /// The write fails if it would reach another database than this one.
+    pub pin: Option<DatabasePin>,
+    /// Applies to the names of measurements.
+    pub old_names: OldNames,
+    /// Stores integers as floats in fields that have floats, whatever the configuration says.
+    pub widens_integers: bool,
 }
 
 impl Engine {
@@ -57,10 +70,17 @@ impl Engine {
             mut batch,
             origin,
             returns_stored,
+            options,
         } = request;
         let names = (database.as_str(), policy.as_deref());
-        let target = Target::of_request(&self.state, names, origin, &mut batch)?;
-        let batch = (batch, Rejected::default());
+        let mut target = Target::of_request(&self.state, names, origin, options.pin.as_ref())?;
+        target.widens_integers |= options.widens_integers;
+        let rejected = match origin {
+            // A migration means the names that it gives.
+            Origin::Imported => Rejected::default(),
+            _ => target.resolve_old_names(&mut batch, options.old_names, self.now_ns()),
+        };
+        let batch = (batch, rejected);
         match admit(&self.state, &target, batch, origin, returns_stored)? {
             Admitted::Nothing(dropped) => Ok(WriteReport {
                 dropped,
@@ -105,7 +125,7 @@ impl Engine {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::change::Change;
+    use crate::catalog::change::{Change, MeasurementRename, NameChange};
     use crate::catalog::record::{MeasurementScope, SeriesPredicate, TableName};
     use crate::config::EngineConfig;
     use points::line_protocol::{DecodeOptions, decode};
@@ -138,6 +158,7 @@ mod tests {
             batch: decode(lines.as_bytes(), &DecodeOptions::default()).batch,
             origin: Origin::Local,
             returns_stored: false,
+            options: Default::default(),
         }
     }
 
@@ -161,10 +182,8 @@ mod tests {
     /// Writes a point of host a, running `meanwhile` between its preparation and its commit. Returns how many rows of
     /// live series are visible then.
     fn write_around(engine: &Engine, meanwhile: impl FnOnce()) -> Result<usize> {
-        let WriteRequest {
-            mut batch, origin, ..
-        } = request("m,host=a v=2 2");
-        let target = Target::of_request(&engine.state, ("db", None), origin, &mut batch)?;
+        let WriteRequest { batch, origin, .. } = request("m,host=a v=2 2");
+        let target = Target::of_request(&engine.state, ("db", None), origin, None)?;
         let batch = (batch, Rejected::default());
         let Admitted::Rows {
             pending, rejected, ..
@@ -187,6 +206,35 @@ mod tests {
                 .sum()
         });
         Ok(rows)
+    }
+
+    #[test]
+    fn write_that_races_a_rename_is_checked_against_the_renamed_table() {
+        let rename = |from: &str, to: &str| NameChange {
+            from: from.into(),
+            to: to.into(),
+            ..NameChange::default()
+        };
+        for change in [
+            Change::RenameDatabase(rename("db", "other")),
+            Change::RenameMeasurement(MeasurementRename {
+                database: "db".into(),
+                name: rename("m", "n"),
+                renames_seen: 0,
+            }),
+        ] {
+            let directory = tempfile::tempdir().unwrap();
+            let engine = engine(&directory);
+            block_on(engine.write(request("m v=1 1"))).unwrap();
+            let target = Target::of_request(&engine.state, ("db", None), Origin::Local, None);
+            engine.change(&change).unwrap();
+            let batch = (request("m v=true 2").batch, Rejected::default());
+            let admitted = admit(&engine.state, &target.unwrap(), batch, Origin::Local, false);
+            let Admitted::Nothing(rejected) = admitted.unwrap() else {
+                panic!("a value of another type was accepted after {change:?}");
+            };
+            assert!(rejected.reason.contains("field type conflict"));
+        }
     }
 
     #[test]

@@ -25,6 +25,8 @@ use crate::series::{SeriesId, SeriesIndex};
 /// The parsed footer of a file.
 pub struct Footer {
     pub metadata: ArrowReaderMetadata,
+    /// The indices of the columns, sorted by their names.
+    leaves_by_name: Vec<usize>,
     /// Empty if the footer is read only once: see [`Footer::series_reader`].
     series: SeriesList,
     /// Whether the series are in the order of their keys.
@@ -60,6 +62,15 @@ impl Footer {
     #[must_use]
     pub fn series_reader(&self) -> Option<SeriesReader> {
         text_of(&self.metadata, SERIES_KEY).and_then(SeriesReader::new)
+    }
+
+    /// The index of a column in the file.
+    #[must_use]
+    pub fn leaf(&self, name: &str) -> Option<usize> {
+        let leaves = self.metadata.parquet_schema().columns();
+        let sorted = &self.leaves_by_name;
+        let found = sorted.binary_search_by_key(&name, |leaf| leaves[*leaf].name());
+        Some(sorted[found.ok()?])
     }
 
     /// The text under a key.
@@ -313,7 +324,11 @@ fn read_footer(
         None => Intervals::default(),
     };
     let pages = time_pages(metadata.metadata()).unwrap_or_default();
+    let leaves = metadata.parquet_schema().columns();
+    let mut leaves_by_name: Vec<usize> = (0..leaves.len()).collect();
+    leaves_by_name.sort_by_key(|leaf| leaves[*leaf].name());
     let bytes = metadata.metadata().memory_size()
+        + size_of_val(leaves_by_name.as_slice())
         + series.bytes()
         + intervals.bytes()
         + pages.len() * size_of::<TimePage>()
@@ -321,6 +336,7 @@ fn read_footer(
         + series.count() * size_of::<SeriesId>();
     Ok(Footer {
         metadata,
+        leaves_by_name,
         series,
         sorted,
         series_ids: Mutex::new(None),

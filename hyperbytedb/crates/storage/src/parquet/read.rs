@@ -187,27 +187,17 @@ impl FileReader<'_> {
             names.extend(wanted.iter().map(|(_, name)| value_version_column(name)));
         }
         let arrays = self.arrays(&names, &chosen)?;
-        let find = |name: &str| {
-            let at = names.iter().position(|other| other == name)?;
-            arrays[at].clone()
-        };
-        let versions = match find(VERSION_COLUMN).as_ref().and_then(versions_of) {
-            Some(versions) => Versions::Each(versions),
-            _ => Versions::One(entry.max_version),
-        };
+        let (values, versions) = arrays.split_at(wanted.len());
+        let read_versions = |index: usize| versions.get(index)?.as_ref().and_then(versions_of);
         let mut columns = Vec::with_capacity(wanted.len());
-        for (id, name) in wanted {
-            let Some(values) = find(name) else {
-                continue;
-            };
-            columns.push(Column {
+        for (index, ((id, _), values)) in wanted.iter().zip(values).enumerate() {
+            columns.extend(values.clone().map(|values| Column {
                 id: *id,
                 values,
-                value_versions: find(&value_version_column(name))
-                    .as_ref()
-                    .and_then(versions_of),
-            });
+                value_versions: read_versions(1 + index),
+            }));
         }
+        let versions = read_versions(0).map_or(Versions::One(entry.max_version), Versions::Each);
         columns.sort_by_key(|column| column.id);
         Ok(Rows {
             series,
@@ -290,8 +280,6 @@ impl FileReader<'_> {
 
     /// The selected rows of the columns; `None` for columns that the file lacks.
     fn arrays(&mut self, names: &[String], chosen: &[RowRange]) -> Result<Vec<Option<ArrayRef>>> {
-        let metadata = self.footer.metadata.metadata();
-        let descriptions = metadata.file_metadata().schema_descr().columns();
         let mut rows: Vec<Range<u64>> = Vec::with_capacity(chosen.len());
         for chosen in chosen {
             let end = chosen.first_row + chosen.rows;
@@ -307,7 +295,7 @@ impl FileReader<'_> {
         let mut others = Vec::new();
         for (at, name) in names.iter().enumerate() {
             arrays.push(None);
-            let Some(leaf) = descriptions.iter().position(|column| column.name() == name) else {
+            let Some(leaf) = self.footer.leaf(name) else {
                 continue;
             };
             let read = column::read(
@@ -328,10 +316,15 @@ impl FileReader<'_> {
             }
         }
         if !others.is_empty() {
+            // The batches have their columns in the order of the file.
+            others.sort_unstable_by_key(|(_, leaf)| *leaf);
             let leaves = others.iter().map(|(_, leaf)| *leaf).collect();
             let batches = self.batches(leaves, &rows)?;
-            for (at, _) in others {
-                arrays[at] = column_of(self.path, &batches, &names[at])?;
+            for (index, same) in others.chunk_by(|a, b| a.1 == b.1).enumerate() {
+                let array = column_of(self.path, &batches, index)?;
+                for (at, _) in same {
+                    arrays[*at].clone_from(&array);
+                }
             }
         }
         Ok(arrays)
@@ -381,10 +374,10 @@ fn selected(rows: &[Range<u64>]) -> RowSelection {
     RowSelection::from(selectors)
 }
 
-fn column_of(path: &Path, batches: &[RecordBatch], name: &str) -> Result<Option<ArrayRef>> {
+fn column_of(path: &Path, batches: &[RecordBatch], index: usize) -> Result<Option<ArrayRef>> {
     let parts: Vec<&dyn Array> = batches
         .iter()
-        .filter_map(|batch| batch.column_by_name(name))
+        .filter_map(|batch| batch.columns().get(index))
         .map(AsRef::as_ref)
         .collect();
     match parts.as_slice() {

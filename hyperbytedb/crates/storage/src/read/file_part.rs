@@ -8,7 +8,6 @@ use crate::files::FileHandle;
 use crate::parquet::footer::Footer;
 use crate::parquet::read::{Reading, RowRange};
 use crate::read::view::ReadView;
-use crate::rows::retyped::RetypedField;
 use crate::rows::{ColumnId, Rows};
 use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
@@ -198,21 +197,16 @@ impl ReadView {
     ) -> Result<Rows> {
         let wanted = self.in_file(file, &self.retyped.sources_of(columns));
         // Versions decide between the values of one field in several types.
-        let is_mixed = |field: &RetypedField| {
-            wanted
-                .iter()
-                .filter(|(id, _)| field.sources.contains(id))
-                .count()
-                > 1
-        };
-        let reading = match self.retyped.0.iter().any(is_mixed) {
-            true => Reading::Versions,
-            false => Reading::Values,
+        let is_wanted = |column| wanted.iter().any(|(id, _)| *id == column);
+        let reading = if self.retyped.has_competing(is_wanted) {
+            Reading::Versions
+        } else {
+            Reading::Values
         };
         let rows = self
             .data
             .read(file, footer, &wanted, (chosen, self.time), reading)?;
-        Ok(self.retyped.cast(rows))
+        Ok(self.retyped.resolve(rows, columns))
     }
 
     /// The selected rows of a file, cut into parts of about `rows_max` rows that can be
@@ -263,12 +257,16 @@ impl ReadView {
         if self.needs_cast(&part.file, &[column]) {
             return Ok(Presence::Some);
         }
-        let wanted = self.in_file(&part.file, &[column]);
-        let Some((_, name)) = wanted.first() else {
-            return Ok(Presence::None);
-        };
         let footer = self.data.footer(&part.file)?;
-        Ok(match is_complete(&footer, name) {
+        let definition = &self.columns[column as usize];
+        // A tag may have taken the name in a file without the field.
+        let mut tags = part.file.tag_keys.iter();
+        let is_field = footer.leaf(&definition.physical).is_some()
+            && !tags.any(|key| part.file.tag_column(key) == definition.physical);
+        if !is_field || self.has_dropped(&part.file, &definition.name) {
+            return Ok(Presence::None);
+        }
+        Ok(match is_complete(&footer, &definition.physical) {
             Some(true) => Presence::All,
             _ => Presence::Some,
         })
@@ -278,8 +276,7 @@ impl ReadView {
 /// Returns true if every row of a file has a value of the column; `None` if the footer does not say.
 pub(crate) fn is_complete(footer: &Footer, name: &str) -> Option<bool> {
     let metadata = footer.metadata.metadata();
-    let columns = metadata.file_metadata().schema_descr().columns();
-    let leaf = columns.iter().position(|column| column.name() == name)?;
+    let leaf = footer.leaf(name)?;
     let nulls = metadata.row_groups().iter().map(|group| {
         let statistics = group.column(leaf).statistics()?;
         statistics.null_count_opt()

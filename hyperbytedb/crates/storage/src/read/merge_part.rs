@@ -215,7 +215,8 @@ impl ReadView {
     /// # Errors
     /// When a file is missing or damaged.
     pub fn read_merge_part(&self, part: &MergePart, columns: &[ColumnId]) -> Result<Vec<Rows>> {
-        let columns = &self.retyped.sources_of(columns);
+        let requested = columns;
+        let columns = &self.retyped.sources_of(requested);
         let (mut apart, mut shared) = (Vec::new(), Vec::new());
         for file in &part.files {
             let rows = self.read_part_to_merge(file, columns)?;
@@ -250,7 +251,7 @@ impl ReadView {
         apart.retain(|rows| !rows.is_empty());
         Ok(apart
             .into_iter()
-            .map(|rows| self.retyped.cast(rows))
+            .map(|rows| self.retyped.resolve(rows, requested))
             .collect())
     }
 

@@ -261,11 +261,10 @@ type NextFound = (Vec<Vec<u8>>, Vec<(SeriesId, Found)>, (i64, i64));
 impl<'a> Source<'a> {
     fn of_file(walk: &Walk<'a>, file: &'a FileEntry) -> Result<Self> {
         let footer = walk.data.footer_once(file)?;
-        let has = |column: &ColumnDef| {
-            let mut own = file.columns.iter();
-            own.any(|own| own.physical == column.physical)
-        };
-        let columns = (0..).zip(walk.columns).filter(|(_, column)| has(column));
+        let has_column = file.column_test(walk.columns.len());
+        let columns = (0..)
+            .zip(walk.columns)
+            .filter(|(_, column)| has_column(&column.physical));
         let columns = columns.map(|(id, column)| (id, column.physical.clone()));
         let mut reader = walk.data.series_reader(file, &footer)?;
         let series = match footer.is_sorted() {

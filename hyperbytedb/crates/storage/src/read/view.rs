@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use points::FieldType;
 
@@ -35,6 +35,8 @@ pub struct ReadView {
     pub table: Arc<Table>,
     /// All columns of the measurement, by number.
     pub columns: Vec<ColumnDef>,
+    /// The numbers of the columns, sorted by name and type when first needed.
+    columns_by_name: Arc<OnceLock<Vec<ColumnId>>>,
     dropped_columns: BTreeSet<ColumnId>,
     pub(crate) retyped: Retyped,
     pub tag_keys: Vec<String>,
@@ -74,6 +76,7 @@ impl ReadView {
         let mut view = Self {
             columns,
             retyped,
+            columns_by_name: Arc::default(),
             dropped_columns: inner.dropped_columns.clone(),
             tag_keys: inner
                 .series
@@ -100,12 +103,21 @@ impl ReadView {
     /// declared type.
     #[must_use]
     pub fn column_of(&self, field: &str, field_type: FieldType) -> Option<ColumnId> {
-        let mut columns = (0..).zip(&self.columns);
-        let found = columns.find(|(id, column)| {
-            let is_meant = column.name == field && column.field_type == field_type;
-            is_meant && !self.dropped_columns.contains(id) && !self.retyped.is_cast(*id)
+        let key = |id: &ColumnId| {
+            let column = &self.columns[*id as usize];
+            (column.name.as_str(), column.field_type)
+        };
+        let sorted = self.columns_by_name.get_or_init(|| {
+            let mut ids: Vec<ColumnId> = (0..).take(self.columns.len()).collect();
+            ids.sort_by_key(key);
+            ids
         });
-        found.map(|(id, _)| id)
+        let first = sorted.partition_point(|id| key(id) < (field, field_type));
+        let mut same = sorted[first..]
+            .iter()
+            .take_while(|id| key(id) == (field, field_type));
+        same.find(|id| !self.dropped_columns.contains(id) && !self.retyped.is_cast(**id))
+            .copied()
     }
 
     /// The merged rows of the windows, in portions that each contain whole ranges of time. Only the given columns are
@@ -190,7 +202,8 @@ impl ReadView {
     /// # Errors
     /// When a file is missing or damaged.
     pub fn merge_slice(&self, slice: (i64, i64), columns: &[ColumnId]) -> Result<Rows> {
-        let columns = &self.retyped.sources_of(columns);
+        let requested = columns;
+        let columns = &self.retyped.sources_of(requested);
         let mut owned = self.read_files(slice, columns, Reading::Versions)?;
         let mut whole: Vec<&Rows> = Vec::new();
         for run in self.runs_within(slice) {
@@ -206,7 +219,7 @@ impl ReadView {
             time: slice,
             hide: &self.tombstones,
         };
-        Ok(self.retyped.cast(merge(&sources, &options)))
+        Ok(self.retyped.resolve(merge(&sources, &options), requested))
     }
 
     /// The rows of each file within a slice, with some stored columns.
@@ -258,15 +271,12 @@ impl ReadView {
         file: &FileEntry,
         columns: &[ColumnId],
     ) -> Vec<(ColumnId, String)> {
+        let has_column = file.column_test(columns.len());
         columns
             .iter()
             .filter_map(|id| {
                 let column = self.columns.get(*id as usize)?;
-                let there = file
-                    .columns
-                    .iter()
-                    .any(|other| other.physical == column.physical);
-                (there && !self.has_dropped(file, &column.name))
+                (has_column(&column.physical) && !self.has_dropped(file, &column.name))
                     .then(|| (*id, column.physical.clone()))
             })
             .collect()
@@ -344,14 +354,15 @@ impl ReadView {
         self.windows = self.find_windows(columns);
     }
 
-    /// Returns true if a file has values of some columns in another type.
+    /// Returns true if a file has values of some columns in another type, or in several.
     pub(crate) fn needs_cast(&self, file: &FileEntry, columns: &[ColumnId]) -> bool {
-        let is_cast = |(id, _): &(ColumnId, String)| self.retyped.is_cast(*id);
-        !self.retyped.0.is_empty()
-            && self
-                .in_file(file, &self.retyped.sources_of(columns))
-                .iter()
-                .any(is_cast)
+        if self.retyped.is_empty() {
+            return false;
+        }
+        let present = self.in_file(file, &self.retyped.competitors(columns));
+        let is_present = |column| present.iter().any(|(id, _)| *id == column);
+        present.iter().any(|(id, _)| self.retyped.is_cast(*id))
+            || self.retyped.has_competing(is_present)
     }
 
     /// The times in which sources overlap, a tombstone hides points of the selected series, or values need a cast: all
@@ -361,10 +372,11 @@ impl ReadView {
         let meets = |met: &SeriesSet| selection.is_none_or(|series| !met.is_disjoint(series));
         let stones = self.tombstones.iter().filter(|stone| meets(stone.met()));
         let needs_cast = |run: &&SortedRun| {
-            run.rows
-                .columns
-                .iter()
-                .any(|own| self.retyped.is_cast(own.id))
+            let mut columns = run.rows.columns.iter();
+            columns.any(|column| self.retyped.is_cast(column.id))
+                || self
+                    .retyped
+                    .has_competing(|id| run.rows.column(id).is_some())
         };
         let runs = self
             .runs

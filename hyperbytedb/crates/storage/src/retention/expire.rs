@@ -99,12 +99,29 @@ fn remove_files(
         let ids: Vec<u64> = files.iter().map(|file| file.id).collect();
         table.write().replace_files(&ids, Vec::new());
         table.note_lost_rows();
+        log_removal(table, files);
     }
     let files: Files = removed.into_iter().flat_map(|(_, files)| files).collect();
     expired.files = files.len() as u64;
     expired.bytes = files.iter().map(|file| file.bytes).sum();
     state.work.expired(expired.files, expired.bytes);
     Ok((expired, files))
+}
+
+fn log_removal(table: &Table, files: &Files) {
+    let Some(newest_ns) = files.iter().map(|file| file.max_time).max() else {
+        return;
+    };
+    let name = table.name();
+    tracing::info!(
+        database = name.database,
+        policy = name.policy,
+        measurement = name.measurement,
+        files = files.len(),
+        rows = files.iter().map(|file| file.rows).sum::<u64>(),
+        newest_ns,
+        "removed files whose points have all expired or were deleted"
+    );
 }
 
 /// The files of a table whose points can never be visible again, and the time when the next one expires.

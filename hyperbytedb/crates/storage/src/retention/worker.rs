@@ -20,6 +20,8 @@ pub(crate) fn retention_loop(state: &EngineState) {
     while !signal.is_stopped() {
         let calls = signal.calls();
         let interval = state.config.retention.interval;
+        // Also without anything to expire: the next start needs a recent reference.
+        state.check_clock();
         let (expired, outcome) = expire(state, gone);
         if let Err(error) = outcome {
             tracing::error!(%error,

@@ -142,8 +142,7 @@ fn sorted_places(sources: &[&Rows], options: &MergeOptions<'_>) -> Vec<Place> {
 fn column_ids(sources: &[&Rows], wanted: Option<&[ColumnId]>) -> Vec<ColumnId> {
     let mut ids: Vec<ColumnId> = sources
         .iter()
-        .flat_map(|rows| rows.columns.iter().map(|column| column.id))
-        .filter(|id| wanted.is_none_or(|wanted| wanted.contains(id)))
+        .flat_map(|rows| rows.select_columns(wanted).map(|column| column.id))
         .collect();
     ids.sort_unstable();
     ids.dedup();

@@ -1,8 +1,9 @@
-//! Fields whose type was altered. Values stay as they were written, in one column for each type, and readers get the
-//! latest value of each point in the declared type.
+//! Fields with values in several types. Values stay as they were written, in one column for each type, so the merge
+//! cannot see that one has overwritten another. That is decided here, after the merge.
 //!
-//! Casts come after the merge and are never stored. Nodes therefore compare the same values whenever they learn of the
-//! type, and altering it back brings the original values back.
+//! If the field has a declared type, readers get the latest value of each point in that type. Casts are never stored.
+//! Nodes therefore compare the same values whenever they learn of the type, and altering it back brings the original
+//! values back. Without a declared type, each latest value stays in its own column.
 
 use std::borrow::Cow;
 
@@ -24,9 +25,57 @@ pub struct RetypedField {
     pub sources: Vec<ColumnId>,
 }
 
-/// The retyped fields of a table; nearly always none.
+/// The columns of a field that has several types and no declared one.
+#[derive(Debug, Clone)]
+pub struct MixedField(pub Vec<ColumnId>);
+
+/// The fields of a table that have more than one column; nearly always none.
 #[derive(Debug, Clone, Default)]
-pub struct Retyped(pub Vec<RetypedField>);
+pub struct Retyped {
+    pub declared: Vec<RetypedField>,
+    pub mixed: Vec<MixedField>,
+}
+
+/// A column without the values of the rows that `is_overwritten` selects.
+fn without_overwritten(column: &Column, is_overwritten: impl Fn(usize) -> bool) -> Column {
+    let mask: Vec<bool> = (0..column.values.len()).map(is_overwritten).collect();
+    // `nullif` fails only for arrays of different lengths.
+    let values = nullif(&column.values, &BooleanArray::from(mask));
+    Column {
+        values: values.unwrap_or_else(|_| column.values.clone()),
+        ..column.clone()
+    }
+}
+
+fn replace(rows: &mut Rows, old: &[ColumnId], new: impl IntoIterator<Item = Column>) {
+    rows.columns.retain(|column| !old.contains(&column.id));
+    rows.columns.extend(new);
+    rows.columns.sort_by_key(|column| column.id);
+}
+
+impl MixedField {
+    /// Removes values that a later one of another type has overwritten. Values of equal versions all stay: files without
+    /// row versions may hold such pairs, and nothing tells which is the later one.
+    fn remove_overwritten(&self, rows: &mut Rows) {
+        let columns: Vec<&Column> = self.0.iter().filter_map(|id| rows.column(*id)).collect();
+        if columns.len() < 2 {
+            return;
+        }
+        let version = |column: &Column, row: usize| {
+            let is_present = column.values.is_valid(row);
+            is_present.then(|| rows.value_version(column, row))
+        };
+        let latest = columns.iter().map(|column| {
+            without_overwritten(column, |row| {
+                let mut others = columns.iter();
+                others.any(|other| version(other, row) > version(column, row))
+            })
+        });
+        let latest = latest.filter(|column| column.values.null_count() < rows.len());
+        let latest: Vec<Column> = latest.collect();
+        replace(rows, &self.0, latest);
+    }
+}
 
 impl RetypedField {
     /// The field's columns, without values that a later one of another type has overwritten.
@@ -49,50 +98,71 @@ impl RetypedField {
                 .map(|own| own.id)
         };
         let winners: Vec<Option<ColumnId>> = (0..rows.len()).map(winner).collect();
-        let without_losers = |column: &Column| {
-            let lost: Vec<bool> = winners.iter().map(|id| *id != Some(column.id)).collect();
-            // `nullif` fails only for arrays of different lengths.
-            let values = nullif(&column.values, &BooleanArray::from(lost));
-            Column {
-                values: values.unwrap_or_else(|_| column.values.clone()),
-                ..column.clone()
-            }
-        };
+        let without_losers =
+            |column: &Column| without_overwritten(column, |row| winners[row] != Some(column.id));
         columns.iter().copied().map(without_losers).collect()
-    }
-
-    fn replace(&self, rows: &mut Rows, columns: impl IntoIterator<Item = Column>) {
-        rows.columns.retain(|own| !self.sources.contains(&own.id));
-        rows.columns.extend(columns);
-        rows.columns.sort_by_key(|column| column.id);
     }
 }
 
 impl Retyped {
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.declared.is_empty() && self.mixed.is_empty()
+    }
+
     /// Returns true if readers get the values of a stored column through a cast.
     #[must_use]
     pub fn is_cast(&self, column: ColumnId) -> bool {
-        let mut fields = self.0.iter();
+        let mut fields = self.declared.iter();
         fields.any(|field| field.target != column && field.sources.contains(&column))
     }
 
-    /// The stored columns that hold the values of some columns.
-    #[must_use]
-    pub fn sources_of<'a>(&self, columns: &'a [ColumnId]) -> Cow<'a, [ColumnId]> {
-        let mut sources = Cow::Borrowed(columns);
-        for field in self.0.iter().filter(|own| columns.contains(&own.target)) {
-            let sources = sources.to_mut();
-            sources.extend(&field.sources);
-            sources.sort_unstable();
-            sources.dedup();
-        }
-        sources
+    /// Returns true if a source with the columns that `has` selects holds a field in several types.
+    pub fn has_competing(&self, has: impl Fn(ColumnId) -> bool) -> bool {
+        let declared = self.declared.iter().map(|field| &field.sources);
+        let mut fields = declared.chain(self.mixed.iter().map(|field| &field.0));
+        fields.any(|columns| columns.iter().filter(|id| has(**id)).count() > 1)
     }
 
-    /// Gives each field one column of its declared type. The result must not be merged again.
+    /// All columns of those among some columns' fields that have several.
+    #[must_use]
+    pub fn competitors(&self, columns: &[ColumnId]) -> Vec<ColumnId> {
+        let declared = self.declared.iter();
+        let declared = declared.filter(|field| columns.contains(&field.target));
+        let mixed = self.mixed.iter().map(|field| &field.0);
+        let mixed = mixed.filter(|field| field.iter().any(|id| columns.contains(id)));
+        let fields = declared.map(|field| &field.sources).chain(mixed);
+        fields.flatten().copied().collect()
+    }
+
+    /// The stored columns that decide the values of some columns.
+    #[must_use]
+    pub fn sources_of<'a>(&self, columns: &'a [ColumnId]) -> Cow<'a, [ColumnId]> {
+        let mut sources = self.competitors(columns);
+        if sources.is_empty() {
+            return Cow::Borrowed(columns);
+        }
+        sources.extend(columns);
+        sources.sort_unstable();
+        sources.dedup();
+        Cow::Owned(sources)
+    }
+
+    /// Turns rows with the [sources](Self::sources_of) of some columns into rows with these columns.
+    #[must_use]
+    pub fn resolve(&self, rows: Rows, columns: &[ColumnId]) -> Rows {
+        let mut rows = self.cast(rows);
+        for field in &self.mixed {
+            rows.columns
+                .retain(|column| !field.0.contains(&column.id) || columns.contains(&column.id));
+        }
+        rows
+    }
+
+    /// Removes overwritten values, and gives each field with a declared type one column of it. The result must not be merged again.
     #[must_use]
     pub fn cast(&self, mut rows: Rows) -> Rows {
-        for field in &self.0 {
+        for field in &self.declared {
             let latest = field.latest(&rows).into_iter();
             let casts = latest.map(|column| cast(&column.values, field.field_type));
             // `or_else` fails only for arrays of different types or lengths.
@@ -102,7 +172,10 @@ impl Retyped {
                 values,
                 value_versions: None,
             });
-            field.replace(&mut rows, column);
+            replace(&mut rows, &field.sources, column);
+        }
+        for field in &self.mixed {
+            field.remove_overwritten(&mut rows);
         }
         rows
     }
@@ -110,10 +183,13 @@ impl Retyped {
     /// Removes overwritten values before rows go into a file without versions, where nothing would tell them from the
     /// later ones.
     pub fn remove_overwritten(&self, rows: &mut Rows) {
-        for field in &self.0 {
+        for field in &self.declared {
             let mut latest = field.latest(rows);
             latest.retain(|column| column.values.null_count() < rows.len());
-            field.replace(rows, latest);
+            replace(rows, &field.sources, latest);
+        }
+        for field in &self.mixed {
+            field.remove_overwritten(rows);
         }
     }
 }

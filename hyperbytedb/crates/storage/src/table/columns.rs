@@ -12,7 +12,7 @@ use crate::catalog::file::VERSION_COLUMN;
 use crate::catalog::record::{ColumnDef, DeclaredType};
 use crate::files::FileHandle;
 use crate::rows::ColumnId;
-use crate::rows::retyped::{Retyped, RetypedField};
+use crate::rows::retyped::{MixedField, Retyped, RetypedField};
 use crate::table::TableInner;
 use crate::table::tombstone::DatabaseTombstone;
 
@@ -135,7 +135,7 @@ impl TableInner {
                 || name.starts_with(VERSION_COLUMN)
                 || name.starts_with("__tag__")
                 || self.has_tag(name)
-                || self.columns.iter().any(|column| column.physical == name)
+                || self.has_physical(name)
         };
         let mut name = field.to_string();
         if taken(&name) {
@@ -145,6 +145,17 @@ impl TableInner {
             name.push('_');
         }
         name
+    }
+
+    /// Returns true if a column has this name in files.
+    fn has_physical(&self, name: &str) -> bool {
+        let has_name = |column: &ColumnDef| column.physical == name;
+        if name.contains("::") {
+            return self.columns.iter().any(has_name);
+        }
+        // Any other physical name is that of its field.
+        let mut candidates = self.columns_of(name).iter().chain(&self.dropped_columns);
+        candidates.any(|id| has_name(&self.columns[*id as usize]))
     }
 
     /// Returns true if a tag with this key is in memory or in a file.
@@ -166,7 +177,7 @@ impl TableInner {
             .unwrap_or(column.field_type)
     }
 
-    /// The columns for a reader, and the fields whose values it gets through a cast. A declared type that was never
+    /// The columns for a reader, and the fields that have several of them. A declared type that was never
     /// written gets a column behind the stored ones.
     #[must_use]
     pub fn read_columns(&self) -> (Vec<ColumnDef>, Retyped) {
@@ -186,11 +197,17 @@ impl TableInner {
                 });
                 columns.len() as ColumnId - 1
             });
-            retyped.0.push(RetypedField {
+            retyped.declared.push(RetypedField {
                 field_type,
                 target,
                 sources,
             });
+        }
+        if self.by_name.len() < self.columns.len() {
+            let fields = self.by_name.iter();
+            let mixed =
+                fields.filter(|(name, ids)| ids.len() > 1 && self.declared_type(name).is_none());
+            retyped.mixed = mixed.map(|(_, ids)| MixedField(ids.clone())).collect();
         }
         (columns, retyped)
     }
@@ -248,9 +265,8 @@ impl TableInner {
         let files = self.files.iter().filter(|file| file.has_rows(time));
         let mut in_files: HashSet<&str> = HashSet::new();
         for file in files {
-            let is_everywhere = file.column_spans.is_empty();
             let columns = file.columns.iter().filter(|own| {
-                (is_everywhere || file.has_values(&own.physical, time))
+                file.spans_meet(&own.physical, time)
                     && !self.tombstones.drop_field(&own.name, file.max_version)
             });
             in_files.extend(columns.map(|own| own.physical.as_str()));

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::catalog::database::Database;
+use crate::catalog::pin::DatabasePin;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate, TableName, User};
 use crate::error::{Result, StorageError};
 use crate::table::Table;
@@ -30,6 +31,8 @@ pub struct Schema {
     tombstones: HashMap<String, Vec<Arc<DatabaseTombstone>>>,
     /// When a table last took a name or gave it up.
     renamed_at: HashMap<Arc<TableName>, Instant>,
+    /// The size of `renamed_at` when old entries were last removed.
+    renamed_at_pruned: usize,
 }
 
 impl Schema {
@@ -78,27 +81,54 @@ impl Schema {
         }
     }
 
+    /// Pins the database that a name denotes now.
+    #[must_use]
+    pub fn pin(&self, name: &str) -> DatabasePin {
+        DatabasePin::new(name, self.databases.get(name))
+    }
+
+    /// # Errors
+    /// When the name no longer denotes the pinned database.
+    pub fn check_pin(&self, pin: &DatabasePin) -> Result<()> {
+        if pin.matches(self.databases.get(&pin.name)) {
+            Ok(())
+        } else {
+            Err(StorageError::DatabaseReplaced(pin.name.clone()))
+        }
+    }
+
     /// Adds or replaces the record of a database.
     pub(crate) fn set_database(&mut self, database: Database) {
-        let was_altered = self
-            .databases
-            .get(&database.name)
-            .is_none_or(Database::is_altered);
-        if was_altered || database.is_altered() {
-            let mut renamed = Vec::new();
-            for table in self.stored_tables(database.stored_name()) {
-                let before = table.name();
-                table.follow(&database);
-                if table.name() != before {
-                    renamed.extend([before, table.name()]);
-                }
+        let now = Instant::now();
+        for table in self.tables_affected_by(&database) {
+            let before = table.name();
+            table.follow(&database);
+            if table.name() != before {
+                self.renamed_at.extend([(before, now), (table.name(), now)]);
             }
-            let now = Instant::now();
+        }
+        if self.renamed_at.len() > 2 * self.renamed_at_pruned {
             self.renamed_at.retain(|_, at| now - *at < RENAMES_KEPT);
-            self.renamed_at
-                .extend(renamed.into_iter().map(|name| (name, now)));
+            self.renamed_at_pruned = self.renamed_at.len();
         }
         self.databases.insert(database.name.clone(), database);
+    }
+
+    /// The tables whose name or declared types a new record of their database may change.
+    fn tables_affected_by(&self, database: &Database) -> Vec<Arc<Table>> {
+        let stored_name = database.stored_name();
+        let Some(before) = self.databases.get(&database.name) else {
+            return self.stored_tables(stored_name).cloned().collect();
+        };
+        let (old_types, new_types) = (&before.declared_types, &database.declared_types);
+        let retyped = old_types.keys().chain(new_types.keys());
+        let retyped = retyped.filter(|name| old_types.get(*name) != new_types.get(*name));
+        let names = &database.measurement_names;
+        let renamed = names.affected_from(before.measurement_names.len());
+        let tables = renamed
+            .chain(retyped.cloned())
+            .filter_map(|measurement| self.tables.get(stored_name)?.get(&measurement));
+        tables.flat_map(BTreeMap::values).cloned().collect()
     }
 
     #[must_use]
@@ -116,15 +146,10 @@ impl Schema {
         self.by_policy(database, measurement)?.get(policy)
     }
 
-    /// A stand-in for a table that does not exist yet, with the types that are declared for it.
-    pub(crate) fn empty_table(&self, (database, policy): (&str, &str), measurement: &str) -> Table {
-        let record = self.databases.get(database);
-        let stored = record.map_or(measurement, |own| own.measurement_names.stored(measurement));
-        let table = Table::dropped(TableName {
-            database: record.map_or(database, Database::stored_name).to_string(),
-            policy: policy.to_string(),
-            measurement: stored.to_string(),
-        });
+    /// A stand-in for a table that does not exist yet, with the types that are declared for its stored name.
+    pub(crate) fn empty_table(&self, stored: TableName) -> Table {
+        let record = self.stored_database(&stored.database);
+        let table = Table::dropped(stored);
         if let Some(record) = record {
             table.follow(record);
         }

@@ -1,7 +1,5 @@
 //! The steps between a request and its commit: decides which points of a batch are accepted, and prepares their rows.
 
-use std::sync::Arc;
-
 use points::Batch;
 
 use crate::clock::Version;
@@ -57,7 +55,6 @@ pub(crate) fn admit(
     returns_stored: bool,
 ) -> Result<Admitted> {
     let (created, policy) = (target.created, &target.policy);
-    let names = (target.database.as_str(), policy.name.as_str());
     let version = match origin {
         // The database or policy was dropped since, and created again with the same name.
         Origin::Replicated { version, .. } if version <= created => {
@@ -73,11 +70,10 @@ pub(crate) fn admit(
     if origin == Origin::Local {
         drop_outside_window(&mut batch, policy, now_ns, &mut dropped);
         limits::refuse_long_strings(state.config.string_bytes_max, &mut batch, &mut dropped);
-        limits::refuse_new_tables(state, names, &mut batch, &mut dropped);
-        limits::refuse_new_series(state, names, &mut batch, &mut dropped);
+        limits::refuse_new_tables(state, target, &mut batch, &mut dropped);
+        limits::refuse_new_series(state, target, &mut batch, &mut dropped);
         register_bare_series(state, target, &mut batch);
-        let duration = policy.shard_duration_ns;
-        settle_conflicts(state, names, duration, &mut batch, &mut dropped);
+        settle_conflicts(state, target, &mut batch, &mut dropped);
     }
     if batch.tables.iter().all(|table| table.times.is_empty()) {
         return Ok(Admitted::Nothing(dropped));
@@ -190,22 +186,17 @@ fn register_bare_series(state: &EngineState, target: &Target, batch: &mut Batch)
 
 fn settle_conflicts(
     state: &EngineState,
-    names: (&str, &str),
-    shard_duration_ns: i64,
+    target: &Target,
     batch: &mut Batch,
     dropped: &mut Rejected,
 ) {
     let mut tables = std::mem::take(&mut batch.tables);
     tables.sort_by(|a, b| a.measurement.cmp(&b.measurement));
     for part in tables.chunk_by_mut(|a, b| a.measurement == b.measurement) {
-        let schema = state.schema.read();
-        let table = schema.table_of(names, &part[0].measurement).cloned();
-        let table =
-            table.unwrap_or_else(|| Arc::new(schema.empty_table(names, &part[0].measurement)));
-        drop(schema);
+        let table = target.table_or_empty(&state.schema.read(), &part[0].measurement);
         let rules = TypeRules {
-            shard_duration_ns,
-            widens: state.config.widen_integers,
+            shard_duration_ns: target.policy.shard_duration_ns,
+            widens: target.widens_integers,
         };
         drop_conflicts(&table.read(), rules, part, dropped);
     }

@@ -3,14 +3,16 @@
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
 
 use points::{Batch, Table as PointTable, TagSet, Values};
 
 use crate::series::encode_key;
 use crate::state::EngineState;
-use crate::table::TableInner;
 use crate::table::schema::Schema;
 use crate::table::series_bounds::SeriesBounds;
+use crate::table::{Table, TableInner};
+use crate::write::target::Target;
 use crate::write::validate::{Rejected, retain, retain_series_of_rows};
 
 /// The limits; 0 = no limit.
@@ -25,11 +27,11 @@ pub(crate) struct Limits {
 /// Rejects points of new measurements beyond the limit of a database.
 pub(crate) fn refuse_new_tables(
     state: &EngineState,
-    names: (&str, &str),
+    target: &Target,
     batch: &mut Batch,
     dropped: &mut Rejected,
 ) {
-    let database = names.0;
+    let database = &target.database;
     let limit = state.config.measurements_max;
     if limit == 0 {
         return;
@@ -37,7 +39,7 @@ pub(crate) fn refuse_new_tables(
     let schema = state.schema.read();
     let mut count = schema.table_count(database);
     batch.tables.retain(|part| {
-        let is_new = schema.table_of(names, &part.measurement).is_none();
+        let is_new = target.table(&schema, &part.measurement).is_none();
         let fits = !is_new || count < limit;
         if fits {
             count += usize::from(is_new);
@@ -96,7 +98,7 @@ pub(crate) fn refuse_long_strings(limit: usize, batch: &mut Batch, dropped: &mut
 /// Rejects points of new series beyond the limit of a database.
 pub(crate) fn refuse_new_series(
     state: &EngineState,
-    names: (&str, &str),
+    target: &Target,
     batch: &mut Batch,
     dropped: &mut Rejected,
 ) {
@@ -108,19 +110,28 @@ pub(crate) fn refuse_new_series(
         return;
     }
     let limits = (limits, &state.series_bounds);
-    refuse_series(&state.schema.read(), limits, names, batch, dropped);
+    let schema = state.schema.read();
+    let find_table = |measurement: &str| target.table(&schema, measurement);
+    refuse_series(
+        &schema,
+        limits,
+        &target.database,
+        find_table,
+        batch,
+        dropped,
+    );
 }
 
 /// Rejects points of a batch that would exceed the limit of series or tag values, with InfluxDB's messages. Concurrent
 /// writes do not see each other, so they may exceed the limits by the series that they add.
-fn refuse_series(
+fn refuse_series<'a>(
     schema: &Schema,
     (limits, bounds): (Limits, &SeriesBounds),
-    names: (&str, &str),
+    database: &str,
+    find_table: impl Fn(&str) -> Option<&'a Arc<Table>>,
     batch: &mut Batch,
     dropped: &mut Rejected,
 ) {
-    let database = names.0;
     let more = batch.tables.iter().map(|part| part.series.len()).sum();
     let check_series =
         limits.series_max > 0 && !bounds.surely_fit(schema, database, more, limits.series_max);
@@ -135,7 +146,7 @@ fn refuse_series(
     };
     let nothing = LazyCell::new(TableInner::default);
     for part in &mut batch.tables {
-        let table = schema.table_of(names, &part.measurement);
+        let table = find_table(&part.measurement);
         let read = table.map(|table| table.read());
         let known = read.as_ref().map_or(0, |inner| inner.series.len());
         let has_room = limits.tag_values_max == 0 || known + more <= limits.tag_values_max;
@@ -260,7 +271,8 @@ mod tests {
         refuse_series(
             &Schema::default(),
             (limits, &SeriesBounds::default()),
-            ("db", "rp"),
+            "db",
+            |_| None,
             &mut batch,
             &mut dropped,
         );

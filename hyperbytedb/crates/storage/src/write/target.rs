@@ -1,15 +1,33 @@
 //! The database and policy that a write goes to, and the translation of its measurements' names.
 
+use std::sync::Arc;
+
 use points::Batch;
 
 use crate::catalog::database::{Database, Policy};
 use crate::catalog::names::MeasurementNames;
+use crate::catalog::pin::DatabasePin;
+use crate::catalog::record::TableName;
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
+use crate::table::Table;
+use crate::table::schema::Schema;
 use crate::wal::{Entry, Origin};
+use crate::write::validate::Rejected;
+
+/// What becomes of points that use a name from before a rename.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum OldNames {
+    /// For clients that have not been told of the rename.
+    #[default]
+    Forward,
+    /// For copies of old points, which would overwrite the data that was renamed to get out of their way.
+    Reject,
+}
 
 /// The target of a write. It fixes all names at one moment, so that a write lies before or after a rename as a whole.
+/// Tables must be looked up through it: by then, their names may denote other ones.
 pub(crate) struct Target {
     pub database: String,
     stored_as: Option<String>,
@@ -17,30 +35,54 @@ pub(crate) struct Target {
     /// The version that created the policy or its database, whichever is later.
     pub created: Version,
     measurements: MeasurementNames,
+    /// Whether integers are stored as floats in fields that have floats.
+    pub widens_integers: bool,
 }
 
 impl Target {
-    /// The target of a request. Old names in writes of clients are replaced by the current ones; a migration means the
-    /// names that it gives.
+    /// The target of a request. A migration means the database that it names, never one that was renamed from it.
     ///
     /// # Errors
-    /// When the database or policy does not exist.
+    /// When the database or policy does not exist, or the database is not the pinned one.
     pub fn of_request(
         state: &EngineState,
         (database, policy): (&str, Option<&str>),
         origin: Origin,
-        batch: &mut Batch,
+        pin: Option<&DatabasePin>,
     ) -> Result<Self> {
         let schema = state.schema.read();
-        if origin == Origin::Imported {
-            return Self::new(schema.database(database)?, policy);
+        let record = match origin {
+            Origin::Imported => schema.database(database)?,
+            _ => schema.write_target(database, state.clock.now_ns())?,
+        };
+        if pin.is_some_and(|pin| !pin.matches(Some(record))) {
+            return Err(StorageError::DatabaseReplaced(database.to_string()));
         }
-        let now_ns = state.clock.now_ns();
-        let target = Self::new(schema.write_target(database, now_ns)?, policy)?;
-        target.translate(batch, |names, name| {
-            names.forwarded(name, now_ns).unwrap_or(name)
+        Self::new(state, record, policy)
+    }
+
+    /// Forwards or rejects the points of measurements with old names.
+    pub fn resolve_old_names(&self, batch: &mut Batch, rule: OldNames, now_ns: i64) -> Rejected {
+        let mut rejected = Rejected::default();
+        batch.tables.retain_mut(|part| {
+            let Some(new) = self.measurements.forwarded(&part.measurement, now_ns) else {
+                return true;
+            };
+            if rule == OldNames::Forward {
+                part.measurement = new.to_string();
+                return true;
+            }
+            let reason = || {
+                format!(
+                    "measurement {:?} was renamed to {new:?}: write into that, or free the old name with DROP \
+                     MEASUREMENT",
+                    part.measurement
+                )
+            };
+            rejected.add(reason, part.times.len());
+            false
         });
-        Ok(target)
+        rejected
     }
 
     /// The target of an entry. Its batch gets the current names again.
@@ -52,12 +94,12 @@ impl Target {
         let database = schema.stored_database(&entry.database);
         let database =
             database.ok_or_else(|| StorageError::DatabaseNotFound(entry.database.clone()))?;
-        let target = Self::new(database, Some(&entry.policy))?;
+        let target = Self::new(state, database, Some(&entry.policy))?;
         target.translate(&mut entry.batch, MeasurementNames::current);
         Ok(target)
     }
 
-    fn new(database: &Database, policy: Option<&str>) -> Result<Self> {
+    fn new(state: &EngineState, database: &Database, policy: Option<&str>) -> Result<Self> {
         let policy = database.policy(policy)?.clone();
         Ok(Self {
             database: database.name.clone(),
@@ -65,16 +107,37 @@ impl Target {
             created: policy.created.max(database.created),
             policy,
             measurements: database.measurement_names.clone(),
+            widens_integers: state.config.widen_integers,
+        })
+    }
+
+    /// The stored names of the database and the policy.
+    fn stored_names(&self) -> (&str, &str) {
+        let database = self.stored_as.as_ref().unwrap_or(&self.database);
+        (database, &self.policy.name)
+    }
+
+    /// The table of a measurement, if it exists.
+    pub fn table<'a>(&self, schema: &'a Schema, measurement: &str) -> Option<&'a Arc<Table>> {
+        schema.stored_table_of(self.stored_names(), self.measurements.stored(measurement))
+    }
+
+    /// The table of a measurement, or an empty stand-in with its declared types.
+    pub fn table_or_empty(&self, schema: &Schema, measurement: &str) -> Arc<Table> {
+        self.table(schema, measurement).cloned().unwrap_or_else(|| {
+            let (database, policy) = self.stored_names();
+            Arc::new(schema.empty_table(TableName {
+                database: database.to_string(),
+                policy: policy.to_string(),
+                measurement: self.measurements.stored(measurement).to_string(),
+            }))
         })
     }
 
     /// Gives the measurements of a batch their stored names, and returns those of the database and the policy.
     pub fn use_stored_names(&self, batch: &mut Batch) -> (&str, &str) {
         self.translate(batch, MeasurementNames::stored);
-        (
-            self.stored_as.as_ref().unwrap_or(&self.database),
-            &self.policy.name,
-        )
+        self.stored_names()
     }
 
     fn translate(

@@ -154,8 +154,18 @@ pub fn drop_conflicts(
     };
     for table in tables {
         let mut keep = vec![true; table.times.len()];
-        for name in &unsure {
-            types.settle(name, table, &mut keep, dropped);
+        let mut by_name: BTreeMap<&String, Vec<&FieldColumn>> = BTreeMap::new();
+        for field in &table.fields {
+            if let Some(name) = unsure.get(&field.name) {
+                by_name.entry(name).or_default().push(field);
+            }
+        }
+        let widenings: Vec<(&String, Vec<usize>)> = by_name
+            .into_iter()
+            .map(|(name, fields)| (name, types.settle(name, &fields, table, &mut keep, dropped)))
+            .collect();
+        for (name, rows) in widenings.iter().filter(|(_, rows)| !rows.is_empty()) {
+            widen(table, name, rows);
         }
         retain(table, &keep);
     }
@@ -178,12 +188,11 @@ fn floats_of(
     fields: &BTreeSet<String>,
     tables: &[PointTable],
 ) -> BTreeSet<String> {
-    let is_new = |name: &String| {
-        let mut new = tables.iter().flat_map(|table| &table.fields);
-        new.any(|field| field.name == *name && type_of(&field.values) == FieldType::Float)
-    };
+    let new = tables.iter().flat_map(|table| &table.fields);
+    let new = new.filter(|field| type_of(&field.values) == FieldType::Float);
+    let new: BTreeSet<&String> = new.map(|field| &field.name).collect();
     let has_floats =
-        |name: &&String| inner.column_of(name, FieldType::Float).is_some() || is_new(name);
+        |name: &&String| inner.column_of(name, FieldType::Float).is_some() || new.contains(name);
     fields.iter().filter(has_floats).cloned().collect()
 }
 
@@ -200,22 +209,19 @@ struct GroupTypes<'a> {
 }
 
 impl GroupTypes<'_> {
-    /// Marks the rows with a field value whose type differs from the group's, and widens integers if that is wanted.
+    /// Marks the rows with a field value whose type differs from the group's, and returns the rows whose integers are to be
+    /// widened. `fields` are the table's columns with that name.
     fn settle(
         &mut self,
         name: &str,
-        table: &mut PointTable,
+        fields: &[&FieldColumn],
+        table: &PointTable,
         keep: &mut [bool],
         dropped: &mut Rejected,
-    ) {
+    ) -> Vec<usize> {
         let mut widened = Vec::new();
-        let fields: Vec<&FieldColumn> = table
-            .fields
-            .iter()
-            .filter(|field| field.name == name)
-            .collect();
         for (row, keep) in keep.iter_mut().enumerate() {
-            for field in &fields {
+            for field in fields {
                 let is_there = field.present.as_ref().is_none_or(|present| present[row]);
                 if !is_there || !*keep {
                     continue;
@@ -238,9 +244,7 @@ impl GroupTypes<'_> {
                 }
             }
         }
-        if !widened.is_empty() {
-            widen(table, name, &widened);
-        }
+        widened
     }
 
     /// The type of a field in the shard group of a time. If the field is new there, that is `own`, or float for a field

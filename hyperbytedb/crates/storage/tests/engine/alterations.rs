@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use crate::chance::{Dice, seeds};
 use crate::changes::Changes;
 use crate::common::{
-    Clocks, Seen, Value, batch, block_on, float, open, seen, seen_of, table, write,
+    Clocks, Seen, Value, batch, block_on, files_below, float, open, seen, seen_of, table, write,
 };
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -118,6 +118,7 @@ impl World {
     fn decide(&mut self, change: Change, names: Names) {
         let index = self.order.len() as u64 + 1;
         let entry = OrderedEntry {
+            pins: Vec::new(),
             index,
             term: 1,
             leader: 1,
@@ -187,6 +188,7 @@ impl World {
             ),
             origin: Origin::Local,
             returns_stored: false,
+            options: Default::default(),
         }));
         let is_accepted = report.unwrap().rows == 1;
         assert!(declared.is_none_or(|declared| is_accepted == (declared == field_type)));
@@ -253,6 +255,13 @@ impl World {
         let renamed = all.insert(from.into(), all.len()).unwrap();
         let displaced = all.insert(to.into(), renamed).unwrap();
         all.insert(format!("{to}~{}", self.version()), displaced);
+        for (target, _) in names
+            .old
+            .values_mut()
+            .filter(|(target, _)| *target == displaced)
+        {
+            *target = renamed;
+        }
         names.old.remove(to);
         names
             .old
@@ -312,7 +321,7 @@ impl World {
             for written in self.values.iter().filter(|own| own.measurement == *id) {
                 let to = *names.types.get(id).unwrap_or(&written.field_type);
                 let key = ("h".to_string(), written.time, format!("v:{to}"));
-                expected.remove(&key);
+                expected.retain(|(_, time, _), _| *time != written.time);
                 expected.extend(written.read_as(to).map(|value| (key, value)));
             }
             let name = TableName {
@@ -457,4 +466,61 @@ fn writes_during_renames_all_reach_the_renamed_measurement() {
         }
     });
     assert_eq!(seen(&engine, "m50").len(), 300);
+}
+
+#[test]
+fn catalog_writes_of_a_rename_do_not_grow_with_earlier_renames() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open(directory.path(), |_| {});
+    let catalog_bytes = || -> u64 {
+        let files = files_below(&directory.path().join("meta"));
+        files
+            .iter()
+            .map(|file| file.metadata().unwrap().len())
+            .sum()
+    };
+    let mut growth = Vec::new();
+    for round in 0..3 {
+        let before = catalog_bytes();
+        for turn in round * 50..(round + 1) * 50 {
+            let rename = MeasurementRename {
+                database: "db".into(),
+                name: name_change(&format!("a{turn:03}"), &format!("b{turn:03}"), FORWARD_NS),
+                renames_seen: turn,
+            };
+            engine.change(&Change::RenameMeasurement(rename)).unwrap();
+        }
+        growth.push(catalog_bytes() - before);
+    }
+    assert!(growth[2] > 0 && growth[2] < growth[0] * 5 / 4, "{growth:?}");
+}
+
+#[test]
+fn pinned_change_is_refused_after_its_name_has_passed_to_another_database() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open(directory.path(), |_| {});
+    let pin = engine.with_schema(|schema| schema.pin("db"));
+    engine
+        .change(&Change::RenameDatabase(name_change("db", "mine", 0)))
+        .unwrap();
+    engine.create_database("db", None).unwrap();
+    write(&engine, batch("m", &[("h", 1, &[("v", float(1.0))])]));
+    let drop = Change::DropMeasurement {
+        database: "db".into(),
+        name: "m".into(),
+    };
+    let alone = engine.change_pinned(&drop, std::slice::from_ref(&pin));
+    assert!(matches!(alone, Err(StorageError::DatabaseReplaced(_))));
+    let ordered = engine.apply(&OrderedEntry {
+        index: 1,
+        term: 1,
+        leader: 1,
+        request_id: "1".into(),
+        version: engine.next_version(),
+        content: OrderedContent::Change(drop),
+        pins: vec![pin],
+    });
+    assert_eq!(ordered.unwrap().unwrap().code, "database_replaced");
+    assert_eq!(engine.applied().index, 1);
+    assert_eq!(seen(&engine, "m").len(), 1);
 }

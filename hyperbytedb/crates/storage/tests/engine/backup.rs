@@ -129,6 +129,7 @@ fn a_database_that_is_in_the_log_alone_outlives_the_catalog() {
         batch: batch("m", &[("a", 1, &[("v", float(1.0))])]),
         origin: Origin::Local,
         returns_stored: false,
+        options: Default::default(),
     });
     block_on(written).unwrap();
     drop(engine);

@@ -230,6 +230,7 @@ pub fn write_from(engine: &Engine, batch: Batch, origin: Origin) -> Result<Write
         batch,
         origin,
         returns_stored: false,
+        options: Default::default(),
     }))
 }
 

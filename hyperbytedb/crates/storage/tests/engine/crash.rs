@@ -234,6 +234,7 @@ fn hours_go_by(engine: &Engine, clocks: &Clocks, written: &mut BTreeSet<i64>) ->
                 batch: points,
                 origin: Origin::Local,
                 returns_stored: false,
+                options: Default::default(),
             }))?;
             written.insert(now);
             engine.flush()?;

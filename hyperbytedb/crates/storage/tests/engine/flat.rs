@@ -87,6 +87,7 @@ fn write_points(engine: &Engine, now_ns: i64) {
             batch: batch(measurement, &points),
             origin: Origin::Local,
             returns_stored: false,
+            options: Default::default(),
         });
         block_on(written).unwrap();
     }

@@ -174,18 +174,18 @@ fn a_catalog_of_a_later_format_is_refused() {
     {
         let meta = directory.path().join("meta");
         let catalog = rocksdb::DB::open_default(meta).unwrap();
-        catalog.put(b"v", b"5").unwrap();
+        catalog.put(b"v", b"6").unwrap();
     }
     let refused = Engine::open(EngineConfig::in_directory(directory.path()));
     let error = refused.err().unwrap();
-    assert!(matches!(error, StorageError::LaterFormat { format: 5, .. }));
+    assert!(matches!(error, StorageError::LaterFormat { format: 6, .. }));
     assert!(error.to_string().contains("newer version"));
 }
 
 /// The last version before renames wrote the fixture, and was killed: two integers in a file beside a dropped field, and
 /// a third one only in the WAL.
 #[test]
-fn a_directory_of_format_3_gets_format_4_with_its_first_rename() {
+fn a_directory_of_format_3_gets_format_5_with_its_first_rename() {
     let directory = copy_of("format-3");
     let format = || {
         let catalog = rocksdb::DB::open_default(directory.path().join("meta"));
@@ -209,5 +209,33 @@ fn a_directory_of_format_3_gets_format_4_with_its_first_rename() {
         .change(&Change::RenameMeasurement(rename))
         .unwrap();
     assert_eq!(values("n"), [1, 3, 2].map(Value::Int));
-    assert_eq!(format(), b"4");
+    assert_eq!(format(), b"5");
+}
+
+/// The last version that kept renames in the record of their database wrote the fixture, and was killed. The database
+/// `first` became `db`. Its measurement `a` became `b` and then `c`, whose field was altered to float; the old name `b`
+/// was freed. `x` became `y`. The value 3 of `c` is only in the WAL.
+#[test]
+fn directory_of_format_4_keeps_names_types_and_forwarding_after_its_migration() {
+    let directory = copy_of("format-4");
+    let check = |engine: &Engine| {
+        let values = |measurement| Vec::from_iter(seen(engine, measurement).into_values());
+        assert_eq!(values("c"), [1.0, 2.0, 3.0].map(float));
+        assert_eq!(values("y"), [float(9.0)]);
+        engine.with_schema(|schema| {
+            let names = &schema.write_target("first", 1).unwrap().measurement_names;
+            let forwarded = ["a", "b", "x"].map(|old| names.forwarded(old, 1));
+            assert_eq!((names.len(), forwarded), (3, [Some("c"), None, Some("y")]));
+        });
+    };
+    check(&open(directory.path()));
+    let engine = open(directory.path());
+    // Writes the record of the database again, without its renames.
+    engine
+        .create_policy("db", "two", &PolicyChange::default())
+        .unwrap();
+    drop(engine);
+    check(&open(directory.path()));
+    let catalog = rocksdb::DB::open_default(directory.path().join("meta")).unwrap();
+    assert_eq!(catalog.get(b"v").unwrap().unwrap(), b"5");
 }

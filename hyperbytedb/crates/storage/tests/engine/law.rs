@@ -363,6 +363,7 @@ fn write(engine: &Engine, policy: usize, batch: Batch, origin: Origin) {
         batch,
         origin,
         returns_stored: false,
+        options: Default::default(),
     }));
     written.unwrap();
 }

@@ -328,6 +328,7 @@ struct Life<'a> {
     world: Arc<World>,
     clock: Arc<HandClock>,
     ticks: Arc<HandTicks>,
+    jumps: u32,
     engine: Option<Arc<Engine>>,
     model: Arc<Mutex<Model>>,
     /// With the points visible at that time; later deletes may hide some of them.
@@ -371,6 +372,7 @@ fn make(engine: &Engine, change: &Change) -> Result<(), Failed> {
                 batch,
                 origin: Origin::Local,
                 returns_stored: false,
+                options: Default::default(),
             });
             block_on(written).map(|_report| ())
         }
@@ -546,15 +548,7 @@ impl Life<'_> {
                 self.clock.0.fetch_add(hours * HOUR, Ordering::SeqCst);
                 self.ticks.pass(Duration::from_secs(hours as u64 * 3600));
             }
-            Step::Jump => {
-                self.clock.0.fetch_add(900 * DAY, Ordering::SeqCst);
-                self.engine().expire().map_err(text)?;
-                self.engine().compact(None).map_err(text)?;
-                self.clock.0.fetch_sub(900 * DAY, Ordering::SeqCst);
-                // Checks the clock at least every half hour, as a node does; a clock that is wrong for a day counts as
-                // right.
-                self.engine().expire().map_err(text)?;
-            }
+            Step::Jump => self.jump()?,
             Step::Restart => self.restart()?,
             Step::Stop(effects) => self.stop(effects, dice)?,
             Step::Look => {
@@ -570,6 +564,29 @@ impl Life<'_> {
         // The interruption may not have happened.
         *self.world.interruption.lock() = None;
         Ok(())
+    }
+
+    /// Runs with a clock that is far ahead. Every other time, a write gets its version from that clock, and the node is
+    /// restarted before it has checked it.
+    fn jump(&mut self) -> Result<(), String> {
+        let text = |error: Failed| error.to_string();
+        let now = self.now();
+        self.clock.0.store(now + 900 * DAY, Ordering::SeqCst);
+        self.jumps += 1;
+        if self.jumps.is_multiple_of(2) {
+            let write = Change::Write {
+                policy: 0,
+                measurement: 0,
+                points: vec![(0, false, now, 0, 1)],
+            };
+            make(self.engine(), &write).map_err(text)?;
+            self.model.lock().apply(&write, now);
+            self.restart()?;
+        }
+        self.engine().expire().map_err(text)?;
+        self.engine().compact(None).map_err(text)?;
+        self.clock.0.store(now, Ordering::SeqCst);
+        self.engine().expire().map_err(text)
     }
 
     fn restart(&mut self) -> Result<(), String> {
@@ -671,6 +688,7 @@ fn live(seed: u64, steps: u64, broken: Option<Rule>) -> Result<(), String> {
         }),
         clock: hand_clock(NOON),
         ticks: HandTicks::new(),
+        jumps: 0,
         engine: None,
         model: Arc::new(Mutex::new(Model {
             points: Points::new(),
@@ -698,6 +716,13 @@ fn what_is_seen_is_what_was_written_whatever_happens() {
         if let Err(error) = live(seed, steps, None) {
             panic!("{error}");
         }
+    }
+}
+
+#[test]
+fn histories_with_clock_jumps_at_a_start_lose_no_point() {
+    for seed in [19, 25, 33, 37, 40] {
+        live(seed, 120, None).unwrap();
     }
 }
 

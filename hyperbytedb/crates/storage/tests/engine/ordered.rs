@@ -165,6 +165,7 @@ fn of_what_is_in_them() -> Vec<Change> {
 
 fn entries() -> Vec<OrderedEntry> {
     let entry = |(index, content)| OrderedEntry {
+        pins: Vec::new(),
         index,
         term: 1,
         leader: 7,
@@ -222,6 +223,7 @@ fn the_same_order_makes_the_same_schema_and_each_entry_counts_once() {
     }
     assert_eq!(refused, 1);
     let again = OrderedEntry {
+        pins: Vec::new(),
         index: entries().len() as u64 + 1,
         ..entries().swap_remove(14)
     };
@@ -244,6 +246,7 @@ fn a_statement_that_changes_nothing_leaves_the_schema_index() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), i64::MAX).unwrap();
     let create = |index| OrderedEntry {
+        pins: Vec::new(),
         index,
         term: 1,
         leader: 7,

@@ -80,6 +80,7 @@ impl Node {
             batch: batch(measurement, &[(host, time, &fields)]),
             origin: Origin::Local,
             returns_stored: false,
+            options: Default::default(),
         });
         block_on(written).unwrap();
     }
@@ -205,18 +206,61 @@ fn a_clock_that_jumps_ahead_removes_nothing() {
     assert_eq!(node.files("p").1, 0);
 }
 
-#[test]
-fn a_node_that_starts_with_a_wrong_clock_removes_nothing_for_an_hour() {
-    let directory = tempfile::tempdir().unwrap();
-    let node = Node::open(directory.path(), NOON, |_| {});
+/// A node with a point in a file of a policy of seven days.
+fn node_with_a_point(directory: &Path) -> Node {
+    let node = Node::open(directory, NOON, |_| {});
     node.create_policy("p", 7 * DAY);
     node.write("p", "m", "a", node.now());
     node.engine.flush().unwrap();
-    drop(node);
-    let node = Node::open(directory.path(), NOON + 100 * DAY, |_| {});
+    node
+}
+
+#[test]
+fn start_with_a_wrong_clock_expires_nothing_for_a_day_of_running_time() {
+    let directory = tempfile::tempdir().unwrap();
+    drop(node_with_a_point(directory.path()));
+    let mut now = NOON + 100 * DAY;
+    for files in [1, 1, 0] {
+        let node = Node::open(directory.path(), now, |_| {});
+        node.write("autogen", "other", "a", now);
+        node.pass(8 * HOUR);
+        node.engine.expire().unwrap();
+        assert_eq!(node.files("p").1, files);
+        now = node.now();
+    }
+}
+
+#[test]
+fn jump_before_the_first_retention_check_expires_nothing() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = node_with_a_point(directory.path());
+    node.clock.0.fetch_add(100 * DAY, Ordering::Relaxed);
     node.engine.expire().unwrap();
     assert_eq!(node.files("p").1, 1);
-    node.pass(HOUR);
+}
+
+#[test]
+fn jump_shorter_than_a_plausible_downtime_stays_suspect_after_a_shutdown() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = node_with_a_point(directory.path());
+    node.alter_policy("p", DAY);
+    node.clock.0.fetch_add(5 * DAY, Ordering::Relaxed);
+    node.engine.flush().unwrap();
+    drop(node);
+    let node = Node::open(directory.path(), NOON + 5 * DAY, |_| {});
+    node.engine.expire().unwrap();
+    assert_eq!(node.files("p").1, 1);
+    assert!(node.engine.doubts_clock());
+}
+
+#[test]
+fn node_without_writes_for_a_month_trusts_its_clock_after_a_restart() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = node_with_a_point(directory.path());
+    node.pass(30 * DAY);
+    node.engine.flush().unwrap();
+    drop(node);
+    let node = Node::open(directory.path(), NOON + 31 * DAY, |_| {});
     node.engine.expire().unwrap();
     assert_eq!(node.files("p").1, 0);
 }
@@ -249,6 +293,7 @@ fn series_and_measurements_that_run_empty_are_forgotten_in_their_policy_alone() 
         batch: batch("n", &[("a", node.now(), &fields)]),
         origin: Origin::Local,
         returns_stored: false,
+        options: Default::default(),
     });
     assert_eq!(block_on(written).unwrap().rows, 1);
     drop(node);

@@ -83,6 +83,7 @@ fn a_node_that_runs_without_its_cluster_keeps_what_it_needs_to_return() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), in_cluster(1));
     let founded = OrderedEntry {
+        pins: Vec::new(),
         index: 1,
         term: 1,
         leader: 1,

@@ -306,7 +306,7 @@ fn batch_of(
 ) -> Result<RecordBatch, ArrowError> {
     let mut arrays: Vec<ArrayRef> = vec![Arc::new(Int64Array::from(rows.times.clone()))];
     arrays.extend(tag_arrays(view, layout, rows));
-    for field in &layout.fields {
+    for field in layout.fields.iter() {
         arrays.push(field_array(field, rows)?);
     }
     RecordBatch::try_new(schema.clone(), arrays)

@@ -1,5 +1,6 @@
 //! Functions that the reader computes.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use influxql::ast::{DataType, Expr};
@@ -8,6 +9,7 @@ use super::{Group, Grouping, Groups, Leaf, scanned};
 use crate::aggregate::Function;
 use crate::blocks::Series;
 use crate::blocks::{Block, Peeked};
+use crate::distinct::DistinctList;
 use crate::error::QueryError;
 use crate::expression::column::{Column, ColumnBuilder};
 use crate::expression::value::Value;
@@ -17,8 +19,8 @@ use crate::scan::{Aggregate, AggregateFunction, FieldType, Output, Scan};
 use crate::select::source::{self, ScanContext, readable, tables_by_name};
 use crate::window::MIN_TIME;
 
-/// Returns true if a reader can compute a leaf over the sources of a statement. This excludes subqueries, measurements
-/// that consist of several tables, values that are cast after reading, and buckets that a clock change moves.
+/// Returns true if a reader can compute a leaf over the sources of a statement that [`has_single_tables`]. This
+/// excludes subqueries, values that are cast after reading, and buckets that a clock change moves.
 pub(super) fn is_pushable(select: &Select, leaf: &Leaf) -> bool {
     let tables_only = select
         .sources
@@ -48,9 +50,15 @@ pub(super) fn is_pushable(select: &Select, leaf: &Leaf) -> bool {
         && !select.sources.iter().any(truncated)
         && known
         && leaf.buckets.as_scan_window().is_some()
-        && tables_by_name(select, true)
-            .iter()
-            .all(|group| group.len() == 1)
+}
+
+/// Returns true if no measurement of a statement consists of several tables, which a reader cannot combine.
+pub(super) fn has_single_tables(select: &Select) -> bool {
+    let mut measurements = HashSet::new();
+    select.sources.iter().all(|source| match source {
+        Source::Table(table) => measurements.insert(&table.name.measurement),
+        Source::Subquery(_) => true,
+    })
 }
 
 /// Returns true if the reader may need much more memory than a scan of the rows does.
@@ -146,8 +154,7 @@ pub(super) fn groups<'a>(
     let grouping = grouping.clone();
     let open = move |table: Table| -> Groups<'a> {
         let by_rows = |table: Table| -> Groups<'a> {
-            let mut of_table = select.clone();
-            of_table.sources = vec![Source::Table(table)];
+            let of_table = select.with_sources(vec![Source::Table(table)]);
             let leaves: Vec<&Leaf> = leaves.iter().collect();
             let groups = scanned::groups(&of_table, &leaves, &[], &grouping, &scans);
             groups.unwrap_or_else(|error| Box::new(std::iter::once(Err(error))))
@@ -251,7 +258,9 @@ fn of_table<'a>(
 /// missing, and their counts.
 #[allow(clippy::type_complexity)]
 fn calls(table: &Table, leaves: &[Leaf]) -> (Vec<Aggregate>, Vec<Place>, Vec<(usize, usize)>) {
-    let mut calls: Vec<Aggregate> = Vec::new();
+    let mut calls = DistinctList::default();
+    // The first column of each call, and the end of the last one.
+    let mut offsets = vec![0];
     let (mut places, mut counted) = (Vec::new(), Vec::new());
     for leaf in leaves {
         let field = leaf
@@ -269,15 +278,12 @@ fn calls(table: &Table, leaves: &[Leaf]) -> (Vec<Aggregate>, Vec<Place>, Vec<(us
                 field: field.clone(),
                 with_time: with_time && function != AggregateFunction::Count,
             };
-            let place = calls.iter().position(|other| *other == call);
-            let place = place.unwrap_or_else(|| {
-                calls.push(call);
-                calls.len() - 1
-            });
-            calls[..place]
-                .iter()
-                .map(|c| 1 + usize::from(c.with_time))
-                .sum::<usize>()
+            let width = 1 + usize::from(call.with_time);
+            let index = calls.insert(call);
+            if index + 1 == offsets.len() {
+                offsets.push(offsets[index] + width);
+            }
+            offsets[index]
         });
         let (first, mut second) = (columns.next(), columns.next());
         if leaf.function != Function::Spread
@@ -292,7 +298,7 @@ fn calls(table: &Table, leaves: &[Leaf]) -> (Vec<Aggregate>, Vec<Place>, Vec<(us
             (None, _) => Place::Missing(leaf.result_type()),
         });
     }
-    (calls, places, counted)
+    (calls.into_vec(), places, counted)
 }
 
 fn series(block: &Block, place: &Place, unbounded: bool) -> Result<Series, QueryError> {

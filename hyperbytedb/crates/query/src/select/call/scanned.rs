@@ -9,6 +9,7 @@ use crate::aggregate::{Ending, Function, GroupReducer};
 use crate::blocks::Series;
 use crate::blocks::{Block, Blocks, Peeked};
 use crate::budget::Budget;
+use crate::distinct::DistinctList;
 use crate::error::QueryError;
 use crate::expression::column::Column;
 use crate::plan::Select;
@@ -23,16 +24,8 @@ pub(super) fn groups<'a>(
     grouping: &Grouping,
     scans: &ScanContext<'a>,
 ) -> Result<Groups<'a>, QueryError> {
-    let mut wants: Vec<Want> = Vec::new();
-    let mut place_of = |want: &Want| {
-        wants
-            .iter()
-            .position(|other| other == want)
-            .unwrap_or_else(|| {
-                wants.push(want.clone());
-                wants.len() - 1
-            })
-    };
+    let mut wants = DistinctList::default();
+    let mut place_of = |want: &Want| wants.insert(want.clone());
     let inputs: Vec<(Leaf, usize)> = leaves
         .iter()
         .map(|leaf| ((*leaf).clone(), place_of(&leaf.input)))
@@ -47,7 +40,7 @@ pub(super) fn groups<'a>(
         return Ok(Box::new(std::iter::empty()));
     };
     let request = Request {
-        wants,
+        wants: wants.into_vec(),
         dimensions: grouping.dimensions.clone(),
         time: first.buckets.time,
         ascending: grouping.ascending,

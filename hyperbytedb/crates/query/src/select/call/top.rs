@@ -21,7 +21,9 @@ pub(super) fn is_pushable(select: &Select, leaf: &Leaf, aux: &[Want]) -> bool {
     let keeps_apart = |(place, want): (usize, &Want)| {
         want.data_type == Some(DataType::Tag) && by.contains(&place)
     };
-    aux.iter().enumerate().all(keeps_apart) && pushed::is_pushable(select, leaf)
+    aux.iter().enumerate().all(keeps_apart)
+        && pushed::has_single_tables(select)
+        && pushed::is_pushable(select, leaf)
 }
 
 /// Computes the leaf from groups that are divided further by its tags.

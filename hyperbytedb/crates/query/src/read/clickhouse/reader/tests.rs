@@ -37,6 +37,7 @@ fn engine_with_rows(directory: &std::path::Path) -> Arc<Engine> {
         },
         origin: Origin::Local,
         returns_stored: false,
+        options: Default::default(),
     };
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     runtime.block_on(engine.write(request)).expect("written");

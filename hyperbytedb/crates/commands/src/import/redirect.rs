@@ -1,0 +1,118 @@
+//! `import --db`: sends the contents of an export to another database than the one that the file names.
+
+use influxql::ast::Statement;
+use influxql::parse_query;
+
+/// Why a part of a file cannot follow `--db`.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RedirectError {
+    #[error(
+        "the file contains the databases {0:?} and {1:?}, and --db would merge them: leave out --db, or export one \
+         database at a time"
+    )]
+    SeveralDatabases(String, String),
+    #[error("{0}: not run, because --db cannot be applied to it; run it with `hyperbytedb query`")]
+    Statement(String),
+}
+
+/// Replaces the database of a file by another one.
+pub struct Redirect<'a> {
+    pub target: &'a str,
+    /// The database that the file has named so far.
+    pub source: &'a mut Option<String>,
+}
+
+impl Redirect<'_> {
+    /// The database that takes the place of one in the file.
+    pub fn database(&mut self, name: &str) -> Result<String, RedirectError> {
+        let source = self.source.get_or_insert_with(|| name.to_string());
+        if source != name {
+            return Err(RedirectError::SeveralDatabases(
+                source.clone(),
+                name.to_string(),
+            ));
+        }
+        Ok(self.target.to_string())
+    }
+
+    /// The text to run in place of a line of statements.
+    pub fn statements(&mut self, text: &str) -> Result<String, RedirectError> {
+        // The node has the same parser, and reports the error.
+        let Ok(original) = parse_query(text) else {
+            return Ok(text.to_string());
+        };
+        let mut query = original.clone();
+        for statement in &mut query.statements {
+            let name = match statement {
+                Statement::CreateDatabase(create) => &mut create.name,
+                Statement::CreateRetentionPolicy(policy) => &mut policy.database,
+                Statement::AlterRetentionPolicy(policy) => &mut policy.database,
+                Statement::DropDatabase { name } => name,
+                Statement::DropRetentionPolicy { database, .. } => database,
+                Statement::CreateUser(_) if original.statements.len() == 1 => continue,
+                _ if self
+                    .source
+                    .as_ref()
+                    .is_some_and(|source| source == self.target) =>
+                {
+                    continue;
+                }
+                other => return Err(RedirectError::Statement(other.to_string())),
+            };
+            *name = self.database(name)?;
+        }
+        // Printing would redact a password.
+        Ok(if query == original {
+            text.to_string()
+        } else {
+            query.to_string()
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn redirect(target: &str, lines: &[&str]) -> Result<Vec<String>, RedirectError> {
+        let source = &mut None;
+        let mut redirect = Redirect { target, source };
+        lines.iter().map(|line| redirect.statements(line)).collect()
+    }
+
+    #[test]
+    fn statements_about_the_database_get_the_new_name() {
+        let lines = [
+            "CREATE DATABASE d WITH NAME autogen",
+            "CREATE RETENTION POLICY d ON d DURATION 1w REPLICATION 1",
+            "CREATE USER u WITH PASSWORD 'p'",
+        ];
+        assert_eq!(
+            redirect("a\"b", &lines).unwrap(),
+            [
+                r#"CREATE DATABASE "a\"b" WITH NAME autogen"#,
+                r#"CREATE RETENTION POLICY d ON "a\"b" DURATION 1w REPLICATION 1"#,
+                lines[2],
+            ]
+        );
+    }
+
+    #[test]
+    fn statement_that_could_reach_the_original_runs_only_if_that_is_the_target() {
+        let lines = ["CREATE DATABASE d", "SELECT v INTO d..m FROM d..n"];
+        assert!(matches!(
+            redirect("copy", &lines),
+            Err(RedirectError::Statement(_))
+        ));
+        assert_eq!(redirect("d", &lines).unwrap(), lines);
+    }
+
+    #[test]
+    fn second_database_is_rejected() {
+        let error = RedirectError::SeveralDatabases("a".into(), "b".into());
+        assert_eq!(
+            redirect("a", &["CREATE DATABASE a", "CREATE DATABASE b"]),
+            Err(error)
+        );
+    }
+}

@@ -1,0 +1,90 @@
+//! Authorization at the moment of execution.
+//!
+//! A request is authorized when it arrives, but any time may pass before one of its statements runs: the client can hold
+//! back the body, or read an earlier result slowly. Meanwhile privileges can be revoked, and databases can swap names.
+//! Each statement is therefore authorized again, and the databases behind its names are pinned under the same lock. A
+//! change is applied only if the pins still hold, and rows are sent only if they held after the rows were read.
+
+use influxql::ast::Statement;
+use query::error::QueryError;
+use query::kind::{Effect, kind_of};
+use storage::{DatabasePin, Engine, Schema};
+
+use super::authorize::authorize_statement;
+use super::privileges::{Need, needs};
+use super::{Forbidden, Identity};
+
+/// The permission to execute one statement.
+#[derive(Debug, Clone)]
+pub struct Permit {
+    /// The user with the current privileges.
+    pub identity: Identity,
+    /// Empty for admins, who may use whatever a name denotes.
+    pub pins: Vec<DatabasePin>,
+}
+
+impl Permit {
+    /// A permit that depends on no database.
+    #[must_use]
+    pub fn unpinned(identity: Identity) -> Self {
+        Self {
+            identity,
+            pins: Vec::new(),
+        }
+    }
+
+    /// Authorizes a statement against the current schema. `database` is the default for names without one.
+    ///
+    /// # Errors
+    /// When the user lacks a privilege by now.
+    pub fn issue(
+        identity: &Identity,
+        statement: &Statement,
+        database: &str,
+        schema: &Schema,
+    ) -> Result<Self, Forbidden> {
+        let identity = identity.refreshed(schema);
+        let person = match &identity {
+            Identity::Person(person) if !person.admin => person,
+            Identity::Nobody if schema.users.iter().any(|user| user.admin) => {
+                return Err(Forbidden::AdminCreated);
+            }
+            _ => return Ok(Self::unpinned(identity)),
+        };
+        authorize_statement(&identity, statement, database)?;
+        let pins = if lists_by_privilege(statement) {
+            let databases = person.privileges.keys();
+            databases.map(|name| schema.pin(name)).collect()
+        } else {
+            let needs = needs(statement, database).into_iter();
+            let pins = needs.filter_map(|need| match need {
+                Need::Read(name) | Need::Write(name) | Need::All(name) => Some(schema.pin(&name)),
+                Need::Admin => None,
+            });
+            pins.collect()
+        };
+        Ok(Self { identity, pins })
+    }
+
+    /// Checks that the names still denote the databases that the statement was authorized for.
+    ///
+    /// # Errors
+    /// When one of them was renamed or dropped.
+    pub fn verify(&self, engine: &Engine) -> Result<(), QueryError> {
+        for pin in &self.pins {
+            engine.with_schema(|schema| schema.check_pin(pin))?;
+        }
+        Ok(())
+    }
+}
+
+/// Some `SHOW` statements list the contents of every database that the user may read.
+fn lists_by_privilege(statement: &Statement) -> bool {
+    kind_of(statement).effect == Effect::Reads && !matches!(statement, Statement::Select(_))
+}
+
+impl From<Forbidden> for QueryError {
+    fn from(refusal: Forbidden) -> Self {
+        QueryError::Invalid(refusal.to_string())
+    }
+}

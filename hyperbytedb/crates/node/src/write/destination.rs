@@ -1,0 +1,87 @@
+//! Resolves the database that a write names, and authorizes the write for that database under the same lock.
+
+use storage::{DatabasePin, MeasurementNames, OldNames, Schema, WriteOptions};
+
+use super::error::WriteError;
+use crate::auth::{Identity, may_write};
+
+/// Where the points of a write go.
+#[derive(Debug, Clone)]
+pub struct Destination {
+    pub database: String,
+    pub policy: Option<String>,
+    pub options: WriteOptions,
+}
+
+impl Destination {
+    /// A destination whose names mean whatever they denote when the points are stored.
+    #[must_use]
+    pub fn new(database: String, policy: Option<String>, old_names: OldNames) -> Self {
+        Self {
+            database,
+            policy,
+            options: WriteOptions {
+                old_names,
+                ..WriteOptions::default()
+            },
+        }
+    }
+
+    /// The target of `SELECT … INTO`: exactly one database, and no forwarding.
+    #[must_use]
+    pub fn pinned(pin: DatabasePin, policy: Option<String>) -> Self {
+        let mut destination = Self::new(pin.name.clone(), policy, OldNames::Reject);
+        destination.options.pin = Some(pin);
+        destination
+    }
+
+    /// Checks the write against the current privileges and names, and pins the database where that matters.
+    ///
+    /// # Errors
+    /// When the user may not write there, or the database has an old name that is not to be forwarded.
+    pub(super) fn authorize(
+        &mut self,
+        identity: &Identity,
+        schema: &Schema,
+        now_ns: i64,
+    ) -> Result<(), WriteError> {
+        let rejects_old_names = self.options.old_names == OldNames::Reject;
+        let identity = identity.refreshed(schema);
+        if identity.is_admin() && !rejects_old_names {
+            return Ok(());
+        }
+        let target = schema.write_target(&self.database, now_ns);
+        let current = target.map_or(self.database.as_str(), |database| &database.name);
+        if !identity.writes(current) {
+            // The refusal must not reveal the new name.
+            may_write(&identity, &self.database)?;
+            may_write(&identity, current)?;
+        }
+        if rejects_old_names {
+            check_current_name(&self.database, current)?;
+        }
+        self.options.pin.get_or_insert_with(|| schema.pin(current));
+        Ok(())
+    }
+
+    /// The renames by which the names of measurements are forwarded; `None` if there are none to apply.
+    pub(super) fn forwarding(&self, schema: &Schema, now_ns: i64) -> Option<MeasurementNames> {
+        let database = schema.write_target(&self.database, now_ns).ok()?;
+        let names = &database.measurement_names;
+        (self.options.old_names == OldNames::Forward && !names.is_empty()).then(|| names.clone())
+    }
+}
+
+/// Checks that a request has named a database by its current name.
+///
+/// # Errors
+/// When it has used an old one.
+pub fn check_current_name(given: &str, current: &str) -> Result<(), WriteError> {
+    if given == current {
+        return Ok(());
+    }
+    Err(WriteError::OldName {
+        old: given.to_string(),
+        new: current.to_string(),
+    })
+}

@@ -1,0 +1,104 @@
+//! Lists of distinct items about fields. A wildcard can expand to thousands of fields, so finding an item must not take
+//! longer the more there are.
+
+use std::collections::HashMap;
+use std::ops::Deref;
+
+/// Shorter lists, as nearly all statements have, are searched faster than indexed.
+const INDEXED_MIN: usize = 16;
+
+/// An item that concerns a field or tag. Equal items have equal names, and few items share one.
+pub trait Named {
+    fn name(&self) -> &str;
+}
+
+/// Distinct items in the order in which they were added.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DistinctList<T> {
+    items: Vec<T>,
+    /// Empty while the list is short.
+    by_name: HashMap<String, Vec<usize>>,
+}
+
+impl<T> Default for DistinctList<T> {
+    fn default() -> Self {
+        Self {
+            items: Vec::new(),
+            by_name: HashMap::new(),
+        }
+    }
+}
+
+impl<T: Named + PartialEq> DistinctList<T> {
+    /// The index of the first item with a name for which `matches` holds.
+    pub fn find(&self, name: &str, matches: impl Fn(&T) -> bool) -> Option<usize> {
+        if self.items.len() < INDEXED_MIN {
+            let mut items = self.items.iter();
+            return items.position(|item| item.name() == name && matches(item));
+        }
+        let mut candidates = self.by_name.get(name)?.iter().copied();
+        candidates.find(|index| matches(&self.items[*index]))
+    }
+
+    /// The index of an item.
+    pub fn position(&self, item: &T) -> Option<usize> {
+        self.find(item.name(), |other| other == item)
+    }
+
+    /// Adds an item unless an equal one is there, and returns its index.
+    pub fn insert(&mut self, item: T) -> usize {
+        if let Some(index) = self.position(&item) {
+            return index;
+        }
+        let index = self.items.len();
+        self.items.push(item);
+        if self.items.len() >= INDEXED_MIN {
+            let first = if self.by_name.is_empty() { 0 } else { index };
+            for (index, item) in self.items.iter().enumerate().skip(first) {
+                let indices = self.by_name.entry(item.name().to_owned()).or_default();
+                indices.push(index);
+            }
+        }
+        index
+    }
+
+    #[must_use]
+    pub fn into_vec(self) -> Vec<T> {
+        self.items
+    }
+}
+
+impl<T> Deref for DistinctList<T> {
+    type Target = [T];
+
+    fn deref(&self) -> &[T] {
+        &self.items
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    impl Named for (String, usize) {
+        fn name(&self) -> &str {
+            &self.0
+        }
+    }
+
+    #[test]
+    fn indices_match_a_linear_search_below_and_above_the_threshold() {
+        let (mut list, mut model) = (DistinctList::default(), Vec::new());
+        for step in 0..500_usize {
+            let item = (format!("f{}", step * step % 37), step % 3);
+            if !model.contains(&item) {
+                assert_eq!(list.position(&item), None);
+                model.push(item.clone());
+            }
+            let expected = model.iter().position(|other| *other == item);
+            assert_eq!(Some(list.insert(item)), expected);
+        }
+        assert!(model.len() > INDEXED_MIN);
+        assert_eq!(list.into_vec(), model);
+    }
+}

@@ -1,0 +1,181 @@
+//! Computes the rows of `SELECT … INTO`.
+//!
+//! A plain `SELECT` gives each field one type over all its sources: values of other types are cast or left out. People
+//! copy whole databases with `INTO …:MEASUREMENT` and drop the original, so that would lose values. Where types differ,
+//! such a statement is therefore planned for each measurement alone, and a copy of raw points also for each period in
+//! which the measurement's types stay the same.
+
+use std::collections::{BTreeMap, HashMap};
+
+use influxql::ast::{self, Fill, Measurement, MeasurementName, SelectStatement};
+
+use super::run;
+use crate::context::QueryContext;
+use crate::error::QueryError;
+use crate::output::SelectOutput;
+use crate::plan::{Select, Source, Table, plan, plan_within, sources};
+use crate::scan::{FieldType, Reader, TimeBounds};
+use crate::schema::SchemaView;
+
+/// Rows that have the same columns.
+pub struct IntoPart<'a> {
+    pub output: SelectOutput<'a>,
+    /// Integers are to be stored as floats where the target has floats. InfluxDB and earlier versions computed these
+    /// aggregates as floats, and the targets of continuous queries must go on accepting them.
+    pub widens_integers: bool,
+}
+
+/// Executes a `SELECT … INTO` and passes its rows to `visit`, which writes them.
+///
+/// # Errors
+/// As [`execute_select`](super::execute_select), and the errors of `visit`.
+pub fn execute_into(
+    statement: &SelectStatement,
+    schema: &dyn SchemaView,
+    reader: &dyn Reader,
+    context: &QueryContext,
+    visit: &mut dyn FnMut(IntoPart<'_>) -> Result<(), QueryError>,
+) -> Result<(), QueryError> {
+    let joint = plan(statement, schema, context)?;
+    let target = statement.target.as_ref();
+    let keeps_names = target.is_some_and(|target| target.name == MeasurementName::BackReference);
+    if !keeps_names || !has_conflicting_types(&joint, &mut HashMap::new()) {
+        return visit(IntoPart {
+            output: run(&joint, reader, context)?,
+            widens_integers: false,
+        });
+    }
+    for (measurement, single) in split_by_measurement(statement, schema, context)? {
+        context.check()?;
+        let periods = match plan(&single, schema, context) {
+            Ok(planned) => type_periods(&planned, schema),
+            Err(_) => vec![TimeBounds::ALL],
+        };
+        for period in periods {
+            let planned = plan_within(&single, schema, context, period);
+            let output = match planned.and_then(|planned| run(&planned, reader, context)) {
+                // `mean(value)` must skip a measurement whose `value` is a string, as it does in a plain `SELECT`.
+                Err(QueryError::Invalid(_)) => {
+                    run(&restrict(&joint, &measurement, period), reader, context)?
+                }
+                other => other?,
+            };
+            visit(IntoPart {
+                output,
+                widens_integers: !joint.is_raw(),
+            })?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns true if a field has more than one type in the tables of a statement.
+fn has_conflicting_types<'a>(select: &'a Select, seen: &mut HashMap<&'a str, FieldType>) -> bool {
+    select.sources.iter().any(|source| match source {
+        Source::Subquery(inner) => has_conflicting_types(inner, seen),
+        Source::Table(table) => {
+            let mut fields = table.info.fields.iter();
+            !table.info.other_types.is_empty()
+                || fields
+                    .any(|(name, field_type)| seen.entry(name).or_insert(*field_type) != field_type)
+        }
+    })
+}
+
+/// For each measurement that a statement reads, the statement with no other sources.
+fn split_by_measurement(
+    statement: &SelectStatement,
+    schema: &dyn SchemaView,
+    context: &QueryContext,
+) -> Result<BTreeMap<String, SelectStatement>, QueryError> {
+    let template = SelectStatement {
+        sources: Vec::new(),
+        ..statement.clone()
+    };
+    let mut statements = BTreeMap::new();
+    let mut add = |measurement: String, source: ast::Source| {
+        let single = statements
+            .entry(measurement)
+            .or_insert_with(|| template.clone());
+        single.sources.push(source);
+    };
+    for source in &statement.sources {
+        match source {
+            ast::Source::Subquery(inner) => {
+                for (measurement, inner) in split_by_measurement(inner, schema, context)? {
+                    add(measurement, ast::Source::Subquery(Box::new(inner)));
+                }
+            }
+            ast::Source::Measurement(pattern) => {
+                for table in sources::tables(pattern, schema, context)? {
+                    let named = Measurement {
+                        name: MeasurementName::Name(table.measurement.clone()),
+                        ..pattern.clone()
+                    };
+                    add(table.measurement, ast::Source::Measurement(named));
+                }
+            }
+        }
+    }
+    Ok(statements)
+}
+
+/// A plan with its types as they are, for one measurement and period.
+fn restrict(select: &Select, measurement: &str, period: TimeBounds) -> Select {
+    let sources = select.sources.iter().filter_map(|source| match source {
+        Source::Table(table) => (table.name.measurement == measurement).then(|| source.clone()),
+        Source::Subquery(inner) => {
+            let inner = restrict(inner, measurement, TimeBounds::ALL);
+            Some(Source::Subquery(Box::new(inner)))
+        }
+    });
+    let mut restricted = select.with_sources(sources.collect());
+    restricted.narrow_time(period);
+    restricted
+}
+
+/// Splits all time where a field of the only table changes its type. Statements whose rows depend on each other are not
+/// split.
+fn type_periods(select: &Select, schema: &dyn SchemaView) -> Vec<TimeBounds> {
+    let is_copy = select.is_raw()
+        && [select.limit, select.offset, select.slimit, select.soffset] == [0; 4]
+        && select.fill != Fill::Previous;
+    let starts = match select.sources.as_slice() {
+        [Source::Table(table)] if is_copy && !table.info.other_types.is_empty() => {
+            type_changes(table, schema)
+        }
+        _ => Vec::new(),
+    };
+    let mins = std::iter::once(TimeBounds::ALL.min).chain(starts.iter().copied());
+    let maxes = starts
+        .iter()
+        .map(|start| start - 1)
+        .chain([TimeBounds::ALL.max]);
+    let periods = mins.zip(maxes).map(|(min, max)| TimeBounds { min, max });
+    let is_selected =
+        |period: &TimeBounds| period.min <= select.time.max && period.max >= select.time.min;
+    periods.filter(is_selected).collect()
+}
+
+/// The starts of the shard groups in which a field has another type than in the period before.
+fn type_changes(table: &Table, schema: &dyn SchemaView) -> Vec<i64> {
+    let mut changes = Vec::new();
+    let mut period: HashMap<String, FieldType> = HashMap::new();
+    for start in schema.shard_groups(&table.name) {
+        let fields = schema.fields_in(
+            &table.name,
+            TimeBounds {
+                min: start,
+                max: start,
+            },
+        );
+        let differs =
+            |(name, new): &(String, FieldType)| period.get(name).is_some_and(|old| old != new);
+        if fields.iter().any(differs) {
+            changes.push(start);
+            period.clear();
+        }
+        period.extend(fields);
+    }
+    changes
+}

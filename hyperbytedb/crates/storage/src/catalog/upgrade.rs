@@ -1,0 +1,84 @@
+//! Migrations of catalogs that earlier versions wrote.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+
+use super::record::{MeasurementScope, SeriesPredicate, Tombstone};
+use super::transaction::encode;
+use super::{
+    Catalog, CatalogTransaction, FORMAT, FORMAT_ALTERED, FORMAT_LATEST, FORMAT_VERSION, TOMBSTONE,
+    cut_off, decode, split_table_key,
+};
+use crate::clock::Version;
+use crate::error::{Result, StorageError};
+
+/// A tombstone in format 1, where it belonged to a table.
+#[derive(Debug, Deserialize)]
+struct TombstoneOfTable {
+    version: Version,
+    series: SeriesPredicate,
+    min_time: i64,
+    max_time: i64,
+}
+
+impl Catalog {
+    /// Converts records of an earlier version to the current format, which that version can no longer read.
+    /// `log_position` is the last entry of the WAL.
+    ///
+    /// # Errors
+    /// When the records come from a later version, are damaged or cannot be written.
+    pub fn upgrade(&self, log_position: u64) -> Result<()> {
+        match self.format()? {
+            FORMAT_ALTERED => return self.extract_renames(),
+            FORMAT_VERSION..=FORMAT_LATEST => return Ok(()),
+            1 => {}
+            format => {
+                return Err(StorageError::LaterFormat {
+                    format,
+                    known: FORMAT_LATEST,
+                });
+            }
+        }
+        let mut tombstones = Vec::new();
+        let mut changes = CatalogTransaction::default();
+        self.kv.scan_prefix(&[TOMBSTONE], |key, value| {
+            let (table, _) = split_table_key(key).ok_or_else(|| cut_off("a delete"))?;
+            let old: TombstoneOfTable = decode(&table.measurement, value)?;
+            tombstones.push((table, old));
+            changes.batch.delete(key);
+            Ok(())
+        })?;
+        tombstones.sort_by_key(|(_, old)| old.version);
+        for (seq, (table, old)) in (1..).zip(tombstones) {
+            let tombstone = Tombstone {
+                version: old.version,
+                policy: Some(table.policy),
+                measurements: MeasurementScope::One(table.measurement),
+                renamed: BTreeMap::new(),
+                series: old.series,
+                min_time: old.min_time,
+                max_time: old.max_time,
+                seq,
+                log_position,
+            };
+            changes.tombstone(&table.database, &tombstone);
+        }
+        changes.batch.put([FORMAT], encode(&FORMAT_VERSION));
+        self.commit(changes)
+    }
+
+    /// Moves the renames of measurements from the records of their databases into records of their own.
+    fn extract_renames(&self) -> Result<()> {
+        let mut databases = self.databases()?;
+        databases.retain(|database| !database.measurement_names.is_empty());
+        if databases.is_empty() {
+            return Ok(());
+        }
+        let mut changes = CatalogTransaction::default();
+        for database in &databases {
+            changes.database(database);
+        }
+        self.commit(changes)
+    }
+}

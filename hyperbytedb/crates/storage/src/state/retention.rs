@@ -1,0 +1,109 @@
+//! The state of expiry, and the only way to get a time by which data may be removed.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use parking_lot::Mutex;
+
+use super::EngineState;
+use crate::catalog::CatalogTransaction;
+use crate::clock::trust::{ClockReading, ClockRecord, ClockTrust};
+use crate::error::Result;
+use crate::worker::Signal;
+
+#[derive(Default)]
+pub(crate) struct Retention {
+    pub signal: Signal,
+    /// Held during each search through all files.
+    pub running: Mutex<()>,
+    clock: Mutex<WatchedClock>,
+    is_suspended: AtomicBool,
+}
+
+#[derive(Default)]
+struct WatchedClock {
+    trust: ClockTrust,
+    /// The record in the catalog.
+    stored: Option<ClockRecord>,
+}
+
+impl Retention {
+    /// Returns true while a suspect clock keeps data from expiring.
+    pub fn is_suspended(&self) -> bool {
+        self.is_suspended.load(Ordering::Relaxed)
+    }
+}
+
+impl EngineState {
+    /// Loads what is known about the clock, and checks it before the first write. Catalogs of earlier versions and
+    /// restored ones have no record; the time of the newest write takes its place.
+    pub fn resume_clock(&self) -> Result<()> {
+        let stored = self.catalog.clock()?;
+        let record = stored.unwrap_or_else(|| {
+            let tables = self.tables();
+            let versions = tables.iter().map(|table| table.read().max_version());
+            ClockRecord {
+                trusted_ns: versions.max().unwrap_or_default().time_ns(),
+                suspect: None,
+            }
+        });
+        let trust = ClockTrust::resume(record, self.monotonic.now());
+        *self.retention.clock.lock() = WatchedClock { trust, stored };
+        self.check_clock();
+        Ok(())
+    }
+
+    /// Compares the wall clock with the expected time, and stores the outcome.
+    pub fn check_clock(&self) {
+        self.check_locked(&mut self.retention.clock.lock());
+    }
+
+    /// Accepts the current time of the wall clock as right.
+    pub fn confirm_clock(&self) {
+        let mut clock = self.retention.clock.lock();
+        clock.trust.confirm(self.read_clocks());
+        self.check_locked(&mut clock);
+    }
+
+    /// The time by which data may be expired, in nanoseconds since 1970; `None` while the clock is suspect.
+    pub fn expiry_time_ns(&self) -> Option<i64> {
+        let mut clock = self.retention.clock.lock();
+        let trusted_ns = self.check_locked(&mut clock);
+        if trusted_ns.is_none() && !self.retention.is_suspended.swap(true, Ordering::Relaxed) {
+            tracing::error!(
+                hours = clock.trust.hours_ahead(self.read_clocks()),
+                "the wall clock is too far ahead of the expected time: expired points stay on the disk until the \
+                 clock is corrected or confirmed, or has run steadily for 24 hours"
+            );
+        }
+        trusted_ns
+    }
+
+    fn read_clocks(&self) -> ClockReading {
+        ClockReading {
+            wall_ns: self.clock.now_ns(),
+            monotonic: self.monotonic.now(),
+        }
+    }
+
+    /// Returns the time if it is trusted.
+    fn check_locked(&self, clock: &mut WatchedClock) -> Option<i64> {
+        let now = self.read_clocks();
+        let is_trusted = clock.trust.check(now);
+        if is_trusted && self.retention.is_suspended.swap(false, Ordering::Relaxed) {
+            tracing::warn!("the wall clock is trusted again: expired points will be removed");
+        }
+        if let Some(record) = clock.trust.record(now.monotonic)
+            && clock.stored.is_none_or(|stored| record.supersedes(&stored))
+        {
+            let mut changes = CatalogTransaction::default();
+            changes.clock(&record);
+            // A node with a full disk must still start and expire files. It keeps the older reference on disk, and
+            // tries again when the record has moved on.
+            if let Err(error) = self.catalog.commit(changes) {
+                tracing::warn!(%error, "cannot store the state of the wall clock");
+            }
+            clock.stored = Some(record);
+        }
+        is_trusted.then_some(now.wall_ns)
+    }
+}
