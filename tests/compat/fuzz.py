@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
 """Random statements against a node and a real InfluxDB, in every place data can be in.
 
-    fuzz.py --node BINARY --fuzzer fuzz.py --oracle URL --work DIR [--queries N] [--seeds 1-20]
+    fuzz.py --node BINARY --oracle URL --work DIR [--queries N] [--seeds 1-20] [--placements A,B] [--index N] [--shrink]
 
-The fuzzer makes the data and the statements and compares the answers; it is not part of this
-repository, but grammar.py adds statements to it. This script starts the node, brings the data where a placement wants it, and tells
+The package `fuzzer` makes the data and the statements and compares the answers.
+This script starts the node, brings the data where a placement wants it, and tells
 the differences that docs/compatibility.md lists (differences.json) from faults. Every
-placement sees the same statements. It ends with status 1 when a difference is not listed, or
+placement sees the same statements, with other decorations. It ends with status 1 when a difference is not listed, or
 when half of the statements or fewer gave rows.
 
 Placements: memory; files (all data flushed); half (half of it flushed, the rest in
@@ -18,10 +18,10 @@ the points written under other names, as texts and with a further field, which `
 InfluxDB has no months, so rollups.py compares those with what raw points give.
 """
 import argparse
+import collections
 import json
 import os
 import re
-import subprocess
 import sys
 import tempfile
 import time
@@ -36,9 +36,13 @@ sys.path.insert(0, os.path.join(HERE, "..", "..", "scripts"))
 import rollups
 from benchmarks.cluster import Member, await_database
 from benchmarks.servers import Client, Node, free_address
+from fuzzer import categories, dataset
+from fuzzer.case import DATABASES, MAIN_DATABASE
+from fuzzer.check import Checker
+from fuzzer.server import Server
+from fuzzer.shrink import shrink
 
 PLACEMENTS = ("memory", "files", "half", "clickhouse", "shards", "merged", "follower", "altered")
-DATABASES = ("fuzzdb_a", "fuzzdel_a", "fuzzinto_a", "fuzzdel", "fuzzinto")
 BATCH_LINES = 500
 # Of the placement `merged`.
 PARTS = 4
@@ -67,7 +71,7 @@ def create(url, one_shard):
 
 def write(url, lines):
     for at in range(0, len(lines), BATCH_LINES):
-        post(url + "/write?db=fuzzdb_a", b"\n".join(lines[at:at + BATCH_LINES]))
+        post(url + f"/write?db={MAIN_DATABASE}", b"\n".join(lines[at:at + BATCH_LINES]))
 
 
 def place(placement, directory, running, oracle, lines):
@@ -97,21 +101,21 @@ def place(placement, directory, running, oracle, lines):
     if placement in ("files", "merged"):
         restart(node)
     if placement == "merged":
-        Client(node).compact("fuzzdb_a")
+        Client(node).compact(MAIN_DATABASE)
     return node
 
 
 def altered(node, lines):
     """The second half is written under the old names, after the changes."""
-    statement(node.url, "ALTER DATABASE fuzzdb_a RENAME TO before")
+    statement(node.url, f"ALTER DATABASE {MAIN_DATABASE} RENAME TO before")
     half, types = len(lines) // 2, {}
     write(node.url, [disguised(line.decode(), types).encode() for line in lines[:half]])
     restart(node)
-    statement(node.url, "ALTER DATABASE before RENAME TO fuzzdb_a")
+    statement(node.url, f"ALTER DATABASE before RENAME TO {MAIN_DATABASE}")
     for name, fields in types.items():
         changes = [*(f"ALTER FIELD {field} TYPE {kind}" for field, kind in fields.items()), "DROP FIELD junk", f"RENAME TO {name}"]
         for change in changes:
-            statement(node.url, f"ALTER MEASUREMENT old_{name} ON fuzzdb_a {change}")
+            statement(node.url, f"ALTER MEASUREMENT old_{name} ON {MAIN_DATABASE} {change}")
     later = [b"old_" + line if re.split("[, ]", line.decode())[0] in types else line for line in lines[half:]]
     post(node.url + "/write?db=before", b"\n".join(later))
     return node
@@ -166,104 +170,93 @@ def is_close(message):
 
 def listed(finding, placement, differences):
     """The listed difference that explains a finding."""
-    query = " ".join(finding["query"][-1].split())
+    query = " ".join(finding.statement.split())
     for known in differences:
+        # A decorated statement is only reported when the plain one agrees, so no difference of plain ones explains it.
+        if known.get("decorated", False) != finding.is_decorated:
+            continue
         if known.get("shards") == "several" and placement != "shards":
             continue
-        if known.get("category", finding["category"]) != finding["category"]:
+        if known.get("category", finding.case.category) != finding.case.category:
             continue
-        if known.get("close") and not is_close(finding["message"]):
+        if known.get("close") and not is_close(finding.message):
             continue
         if re.search(known["query"], query):
             return known["what"]
     return None
 
 
-def rows_share(fuzzer, seed, queries, oracle):
-    """Which part of the plain statements gives rows."""
-    printed = subprocess.run([sys.executable, fuzzer, "--seed", str(seed), "-n", str(queries), "--dump-queries"],
-                             capture_output=True, text=True, check=True).stdout
-    asked = with_rows = 0
-    for line in printed.splitlines():
-        _, category, _, text = line.split(" ", 3)
-        if not text.startswith(("SELECT", "SHOW")) or category in ("delete", "into"):
+def report(finding, placement):
+    case = finding.case
+    print(f"FAULT (epoch {case.epoch or 'none'}): scripts/compat --seeds {case.seed} --placements {placement} --index {case.index}")
+    for step in [*case.steps[:finding.step], finding.statement]:
+        print(f"   {step}".replace("\n", "\\n"))
+    print(f"   {finding.message[:300]}")
+    print(f"   InfluxDB{', without the decoration' if finding.is_decorated else ''}: {finding.expected.text[:400]}")
+    print(f"   HyperbyteDB: {finding.actual.text[:400]}")
+
+
+def compare(options, seed, placement, node, measurements, differences, totals):
+    """Runs the cases of a seed, and returns the number of faults."""
+    checker = Checker(Server(options.oracle), Server(node.url), measurements, placement)
+    indexes = range(options.queries) if options.index is None else [options.index]
+    known = unlisted = 0
+    for index in indexes:
+        finding = checker.check(categories.generate(measurements, seed, index))
+        if not finding:
             continue
-        url = oracle + "/query?" + urllib.parse.urlencode({"db": "fuzzdb_a"})
-        body = urllib.parse.urlencode({"q": text.replace("fuzzdb_x", "fuzzdb_a")}).encode()
-        try:
-            with urllib.request.urlopen(urllib.request.Request(url, data=body), timeout=60) as reply:
-                with_rows += b'"values"' in reply.read()
-        except urllib.error.HTTPError:
-            pass
-        asked += 1
-    return asked, with_rows
+        what = listed(finding, placement, differences)
+        if what:
+            totals[what] += 1
+            known += 1
+            continue
+        unlisted += 1
+        report(finding, placement)
+        if options.shrink and len(finding.case.steps) == 1 and not finding.is_decorated:
+            smaller, lines = shrink(checker.oracle, checker.subject, measurements, finding)
+            print(f"   shrunk: {smaller}", *(lines or ["(does not differ in a new database)"]), sep="\n      ")
+    totals.update(checker.counts)
+    print(f"seed {seed} {placement}: {len(indexes)} cases, {known} listed differences, {unlisted} others", flush=True)
+    return unlisted
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--node", required=True)
-    parser.add_argument("--fuzzer", required=True)
     parser.add_argument("--oracle", required=True)
     parser.add_argument("--work", required=True)
     parser.add_argument("--queries", type=int, default=300, help="statements of a seed and placement")
     parser.add_argument("--seeds", default="1", help="such as 1 or 1-20")
     parser.add_argument("--placements", default=",".join(PLACEMENTS))
+    parser.add_argument("--index", type=int, help="only this case")
+    parser.add_argument("--shrink", action="store_true", help="reduce each fault to fewer clauses and points")
     options = parser.parse_args()
+    placements = options.placements.split(",")
+    if not set(placements) <= set(PLACEMENTS):
+        parser.error(f"the placements are {', '.join(PLACEMENTS)}")
     os.environ["BENCH_BINARY"] = options.node
-    os.environ["FUZZER"] = os.path.abspath(options.fuzzer)
-    options.fuzzer = HERE + "/grammar.py"
     with open(HERE + "/differences.json", encoding="utf-8") as file:
         differences = json.load(file)
     first, _, last = options.seeds.partition("-")
-    counts, faults, asked, with_rows = {}, 0, 0, 0
+    totals, faults = collections.Counter(), 0
     for seed in range(int(first), int(last or first) + 1):
-        data = f"{options.work}/data.lp"
-        subprocess.run([sys.executable, options.fuzzer, "--seed", str(seed), "--dump-data", data],
-                       check=True, stdout=subprocess.DEVNULL)
-        with open(data, "rb") as file:
-            lines = file.read().splitlines()
-        for placement in options.placements.split(","):
+        measurements = dataset.build(seed)
+        lines = [line.encode() for measurement in measurements.values() for line in measurement.lines()]
+        for placement in placements:
             with tempfile.TemporaryDirectory(dir=options.work) as directory:
                 running = []
                 try:
                     node = place(placement, directory, running, options.oracle, lines)
-                    report = f"{options.work}/report.json"
-                    run = subprocess.run(
-                        [sys.executable, options.fuzzer, "--oracle", options.oracle, "--subject", node.url, "--seed", str(seed),
-                         "-n", str(options.queries), "--no-setup", "--json", report, "--max-report", "0"],
-                        stdout=subprocess.PIPE, text=True)
-                    if run.returncode not in (0, 1):
-                        sys.exit(f"fuzz: the fuzzer failed: {run.stdout[-2000:]}")
+                    faults += compare(options, seed, placement, node, measurements, differences, totals)
                 finally:
                     for server in running:
                         server.kill()
-                with open(report, encoding="utf-8") as file:
-                    result = json.load(file)
-            unlisted = 0
-            for finding in result["findings"]:
-                what = listed(finding, placement, differences)
-                if what:
-                    counts[what] = counts.get(what, 0) + 1
-                    continue
-                unlisted += 1
-                print(f"FAULT seed {seed} statement {finding['index']} ({placement}, epoch {finding['epoch']})")
-                for step in finding["query"]:
-                    print("   " + step)
-                print(f"   {finding['message'][:300]}")
-                print(f"   InfluxDB:    {finding['oracle'].strip()[:400]}")
-                print(f"   HyperbyteDB: {finding['subject'].strip()[:400]}")
-            faults += unlisted
-            print(f"seed {seed} {placement}: {result['n']} statements, {len(result['findings']) - unlisted} listed "
-                  f"differences, {unlisted} others", flush=True)
-        with tempfile.TemporaryDirectory(dir=options.work) as directory:
-            faults += rollups.compare(directory, seed, options.queries)
-        more = rows_share(options.fuzzer, seed, options.queries, options.oracle)
-        asked, with_rows = asked + more[0], with_rows + more[1]
-    for what in sorted(counts, key=counts.get, reverse=True):
-        print(f"{counts[what]:6} {what}")
-    share = with_rows / asked if asked else 0
-    print(f"statements that give rows: {with_rows} of {asked} ({share:.0%})")
-    if share <= 0.5:
+        if options.index is None:
+            with tempfile.TemporaryDirectory(dir=options.work) as directory:
+                faults += rollups.compare(directory, seed, options.queries)
+    for what, count in totals.most_common():
+        print(f"{count:6} {what}")
+    if options.index is None and 2 * totals["with rows"] <= totals["statements"]:
         print("fuzz: too few statements give rows to tell anything")
         return 1
     return 1 if faults else 0

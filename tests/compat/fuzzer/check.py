@@ -1,0 +1,109 @@
+"""Runs cases on the oracle and on the subject.
+
+The subject gets each statement twice, plain and decorated, and both responses must equal the oracle's response to the
+plain one. The oracle's response to the decorated statement is no reference, because InfluxDB accepts some decorations and
+then silently ignores what is in them. It only excuses a refusal: what InfluxDB refuses, the subject may refuse in the same
+words.
+"""
+
+import collections
+import dataclasses
+import random
+
+from . import decorate
+from .case import Case, Select, Write
+from .responses import Response, difference
+
+
+@dataclasses.dataclass
+class Finding:
+    case: Case
+    # The index of the step that differs.
+    step: int
+    # As the subject got it.
+    statement: str
+    message: str
+    expected: Response
+    actual: Response
+
+    @property
+    def plain(self):
+        return str(self.case.steps[self.step])
+
+    @property
+    def is_decorated(self):
+        return self.statement != self.plain
+
+
+class Checker:
+    """`variant` selects the decorations: checkers with different variants try different ones on the same cases."""
+
+    def __init__(self, oracle, subject, dataset, variant):
+        self.oracle = oracle
+        self.subject = subject
+        self.measurements = dict(dataset)
+        self.variant = variant
+        # Of "statements", and of those "with rows", "decorated", "refused by both" and "broken in InfluxDB".
+        self.counts = collections.Counter()
+
+    def check(self, case):
+        """The first step whose responses differ; None if there is none."""
+        for index, step in enumerate(case.steps):
+            if isinstance(step, Write):
+                self.measurements[step.measurement.name] = step.measurement
+                for server in (self.oracle, self.subject):
+                    server.write(case.database, step.measurement.lines())
+            elif finding := self._check_statement(case, index):
+                return finding
+        return None
+
+    def _check_statement(self, case, index):
+        step = case.steps[index]
+        expected = self.oracle.query(str(step), case.database, case.epoch)
+        self.counts["statements"] += 1
+        self.counts["with rows"] += expected.has_rows
+        if expected.is_broken:
+            self.counts["broken in InfluxDB"] += 1
+            return None
+        if expected.error:
+            return self._compare(case, index, expected, [])
+
+        rng = random.Random(f"{case.seed}:{case.index}:{index}:{self.variant}")
+        decorations = decorate.draw(rng, str(step), self.measurements)
+        self.counts["decorated"] += 1
+        decorated = self._compare(case, index, expected, decorations)
+        # Repeating a change would hide that its decorated form did too little.
+        if not decorated and is_change(step):
+            return None
+        if plain := self._compare(case, index, expected, []):
+            return plain
+        if not decorated:
+            return None
+        if self._is_refused_alike(decorated):
+            self.counts["refused by both"] += 1
+            return None
+        return decorated if is_change(step) else self._isolate(decorated, decorations)
+
+    def _compare(self, case, index, expected, decorations):
+        statement = decorate.apply(str(case.steps[index]), decorations)
+        actual = self.subject.query(statement, case.database, case.epoch)
+        message = difference(expected, actual)
+        return message and Finding(case, index, statement, message, expected, actual)
+
+    def _is_refused_alike(self, finding):
+        if not finding.actual.error:
+            return False
+        refusal = self.oracle.query(finding.statement, finding.case.database, finding.case.epoch)
+        return not difference(refusal, finding.actual)
+
+    def _isolate(self, finding, decorations):
+        """The same finding with a single decoration, if one is enough."""
+        for decoration in decorations:
+            single = self._compare(finding.case, finding.step, finding.expected, [decoration])
+            if single and not self._is_refused_alike(single):
+                return single
+        return finding
+
+
+def is_change(step):
+    return bool(step.into) if isinstance(step, Select) else step.startswith(("DELETE", "DROP"))
