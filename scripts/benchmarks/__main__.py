@@ -62,16 +62,21 @@ def main():
     context = Context(pathlib.Path(os.environ["BENCH_CACHE"]))
     document = os.environ.get("BENCH_DOCUMENT", "docs/benchmarks.md")
     failures = []
-    for name in chosen:
-        began = time.monotonic()
-        section = PARTS[name](context)
-        failures += section.failures
-        # At once: a later part that fails takes nothing from it.
-        if document:
-            report.write(document, section, list(PARTS), versions())
-        print(f"bench: {name} took {time.monotonic() - began:.0f} s\n", flush=True)
-    if document == "docs/benchmarks.md":
-        summary.main([])
+    try:
+        for name in chosen:
+            began = time.monotonic()
+            section = PARTS[name](context)
+            failures += section.failures
+            if section.failures:
+                print(f"bench: {name} failed, so its tables stay as they were")
+            # At once: a later part that fails takes nothing from it.
+            elif document:
+                report.write(document, section, list(PARTS), versions())
+            print(f"bench: {name} took {time.monotonic() - began:.0f} s\n", flush=True)
+    finally:
+        # Also after a part that ended the run: other pages must quote the tables that were written before it.
+        if document == "docs/benchmarks.md":
+            summary.main([])
     if failures:
         raise SystemExit("bench: " + "; ".join(failures))
 

@@ -1,12 +1,7 @@
-"""The comparison program beside this project: ingest, queries whose answers must be equal,
+"""A node beside InfluxDB: ingest, queries whose answers must be equal,
 bytes on disk, memory."""
 
-import json
-import pathlib
-import re
-import subprocess
-import sys
-
+from . import devops, side_by_side
 from .report import Section, median, ratio
 from .servers import Client, Influxd, Node
 
@@ -21,10 +16,8 @@ def run_large(context):
 
 def run(context, part="compare"):
     section = Section(part, f"Against InfluxDB: {context.hosts} hosts, {context.hours} h")
-    if not context.compare.is_file():
-        section.text(f"There is no comparison program at {context.compare} (`BENCH_COMPARE`): left out.")
-        return section
-    file = points(context)
+    name = f"cpu-{context.hosts}-{context.hours}.txt"
+    file = context.cached(name, lambda out: devops.write_points(out, context.hosts, context.hours))
     with context.servers() as start:
         rows = sum(1 for _ in open(file, "rb"))
         section.text(
@@ -37,15 +30,16 @@ def run(context, part="compare"):
         placements = [("in files", start(Node, FLUSHING)), ("in memory", start(Node, IN_MEMORY, name="memory"))]
         files = placements[0][1]
         empty = {server.name: server.resident() for server in (files, influxd)}
-        ingested = ingest(context, files, influxd, file, context.rounds)
-        load_only(context, placements[1][1], influxd, file)
+        ingested = side_by_side.ingest(files, influxd, file, context.rounds)
+        side_by_side.load(placements[1][1], file)
         # By themselves files of the latest days wait for more to come.
         Client(files).compact("bench")
         for server in (files, influxd):
             server.await_rest()
         resident = {server.name: server.resident() for server in (files, influxd)}
-        section.text(f"Ingest, ratio: {ingested['ingest_ratio']:.2f} ({context.rounds} rounds; hyperbytedb "
-                     f"{ingested['subject_rows_per_s']:,} rows/s, InfluxDB {ingested['oracle_rows_per_s']:,}).")
+        ours, theirs = (rows / seconds for seconds in ingested.medians())
+        section.text(f"Ingest, ratio: {ingested.ratio():.2f} ({context.rounds} rounds; hyperbytedb "
+                     f"{ours:,.0f} rows/s, InfluxDB {theirs:,.0f}).")
         answers = [(name, queries(context, node, influxd)) for name, node in placements]
         for name, runs in answers:
             table(section, name, runs)
@@ -53,65 +47,24 @@ def run(context, part="compare"):
     return section
 
 
-def points(context):
-    """The comparison program's own points, made once."""
-    path = context.cache / f"cpu-{context.hosts}-{context.hours}.txt"
-    if not path.exists():
-        half = path.with_suffix(".half")
-        call(context, "gen", half, context.hosts, context.hours)
-        half.rename(path)
-    return path
-
-
-def call(context, *arguments):
-    """Runs the comparison program; the JSON of its last line, and all it printed."""
-    program = [str(context.compare)]
-    if arguments[0] == "query":
-        program.insert(0, str(pathlib.Path(__file__).with_name("comparison.py")))
-    command = [sys.executable, *program, *map(str, arguments)]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    if done.returncode:
-        raise SystemExit(f"{' '.join(command)}: {done.stderr.strip()}")
-    lines = done.stdout.strip().splitlines()
-    return (json.loads(lines[-1]) if lines else {}), done.stdout
-
-
-def ingest(context, node, influxd, file, rounds):
-    return call(context, "ingest", node.url, influxd.url, file, rounds)[0]
-
-
-def load_only(context, node, influxd, file):
-    """Loads a node alone: the program's two servers are one."""
-    call(context, "ingest", node.url, node.url, file, 1)
-
-
 def queries(context, node, influxd):
-    """The program's queries, run as often as there are rounds."""
-    runs = []
-    for _ in range(context.rounds):
-        result, printed = call(
-            context, "query", node.url, influxd.url, context.hosts, context.hours, context.repetitions
-        )
-        times = re.findall(r"^(\S+)\s+ratio .*? subject\s+([\d.]+) ms\s+oracle\s+([\d.]+) ms", printed, re.M)
-        result["times"] = {name: (float(ours), float(theirs)) for name, ours, theirs in times}
-        if result["wrong"]:
-            print(printed)
-        runs.append(result)
-    return runs
+    """The queries, run as often as there are rounds."""
+    sizes = context.hosts, context.hours, context.repetitions
+    return [side_by_side.query_round(node, influxd, *sizes) for _ in range(context.rounds)]
 
 
 def table(section, placement, runs):
     section.text(f"### Queries, {placement}")
-    wrong = sorted({name for run in runs for name in run["wrong"]})
+    wrong = sorted({name for run in runs for name in run.wrong})
     if wrong:
         section.fail(f"Answers differ: {', '.join(wrong)}")
     else:
         section.text("No answer differs.")
     rows = []
-    for name in runs[0]["ratios"]:
-        ours, theirs = ([run["times"][name][at] for run in runs] for at in (0, 1))
-        rows.append((name, ratio([run["ratios"][name] for run in runs]), median(ours, 2), median(theirs, 2)))
-    rows.append(("geometric mean", ratio([run["geomean"] for run in runs]), "", ""))
+    for name in runs[0].timings:
+        ours, theirs = ([run.timings[name].medians()[at] * 1e3 for run in runs] for at in (0, 1))
+        rows.append((name, ratio([run.timings[name].ratio() for run in runs]), median(ours, 2), median(theirs, 2)))
+    rows.append(("geometric mean", ratio([run.mean_ratio() for run in runs]), "", ""))
     section.table(("query", "ratio", "hyperbytedb, ms", "InfluxDB, ms"), rows)
 
 

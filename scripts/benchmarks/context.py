@@ -18,7 +18,6 @@ class Context:
         self.repetitions = number("BENCH_REPS", 7)
         self.series = number("BENCH_SERIES", 1_000_000)
         self.files = number("BENCH_FILES", 10_000)
-        self.compare = pathlib.Path(os.environ.get("BENCH_COMPARE", "../shared/bench/compare.py"))
         self.cache = cache
         self.cache.mkdir(parents=True, exist_ok=True)
 
