@@ -170,11 +170,11 @@ def is_close(message):
 
 def listed(finding, placement, differences):
     """The listed difference that explains a finding."""
+    # A decorated statement is only reported when the plain one agrees, so no listed difference explains it.
+    if finding.is_decorated:
+        return None
     query = " ".join(finding.statement.split())
     for known in differences:
-        # A decorated statement is only reported when the plain one agrees, so no difference of plain ones explains it.
-        if known.get("decorated", False) != finding.is_decorated:
-            continue
         if known.get("shards") == "several" and placement != "shards":
             continue
         if known.get("category", finding.case.category) != finding.case.category:

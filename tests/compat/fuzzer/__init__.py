@@ -1,4 +1,4 @@
-"""A differential fuzzer: the same random points and statements go to InfluxDB 1.x (the oracle) and to a node (the subject).
+"""A differential fuzzer: the same random points and statements go to InfluxDB (the oracle) and a node (the subject).
 
 Everything follows from the seed, and each case has a random generator of its own, so one case can be repeated alone.
 

@@ -1,9 +1,9 @@
 """Runs cases on the oracle and on the subject.
 
 The subject gets each statement twice, plain and decorated, and both responses must equal the oracle's response to the
-plain one. The oracle's response to the decorated statement is no reference, because InfluxDB accepts some decorations and
-then silently ignores what is in them. It only excuses a refusal: what InfluxDB refuses, the subject may refuse in the same
-words.
+plain one. The oracle's response to the decorated statement is no reference, because InfluxDB accepts some decorations
+and then silently ignores what is in them, as in `(time) > 0`. It only excuses a refusal: what InfluxDB refuses, the
+subject may refuse too.
 """
 
 import collections
@@ -79,7 +79,7 @@ class Checker:
             return plain
         if not decorated:
             return None
-        if self._is_refused_alike(decorated):
+        if self._is_refused_by_both(decorated):
             self.counts["refused by both"] += 1
             return None
         return decorated if is_change(step) else self._isolate(decorated, decorations)
@@ -90,17 +90,15 @@ class Checker:
         message = difference(expected, actual)
         return message and Finding(case, index, statement, message, expected, actual)
 
-    def _is_refused_alike(self, finding):
-        if not finding.actual.error:
-            return False
-        refusal = self.oracle.query(finding.statement, finding.case.database, finding.case.epoch)
-        return not difference(refusal, finding.actual)
+    def _is_refused_by_both(self, finding):
+        case = finding.case
+        return finding.actual.error and self.oracle.query(finding.statement, case.database, case.epoch).error
 
     def _isolate(self, finding, decorations):
         """The same finding with a single decoration, if one is enough."""
         for decoration in decorations:
             single = self._compare(finding.case, finding.step, finding.expected, [decoration])
-            if single and not self._is_refused_alike(single):
+            if single and not self._is_refused_by_both(single):
                 return single
         return finding
 

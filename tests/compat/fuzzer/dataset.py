@@ -93,7 +93,15 @@ def usual(rng):
         for region in ("us", "eu", None)
         for dc in (None, None, "dc1")
     ]
-    fields = {"f": "float", "i": "integer", "b": "boolean", "s": "string", "u": "unique", "sk": "skewed", "sp": "sparse"}
+    fields = {
+        "f": "float",
+        "i": "integer",
+        "b": "boolean",
+        "s": "string",
+        "u": "unique",
+        "sk": "skewed",
+        "sp": "sparse",
+    }
     cpu = Measurement("cpu", ["host", "region", "dc"], fields, START, START + 15 * DAY)
     yield populate(rng, cpu, 420, HOUR, [*series, {"region": "eu"}, {}])
 

@@ -29,7 +29,13 @@ def draw(rng, text, measurements):
     """A few decorations of a valid statement. Only columns of the given measurements get casts."""
     outline = Outline(text)
     # Parentheses count twice: they alone change the syntax tree.
-    kinds = [parentheses(outline), parentheses(outline), quotes(outline), casts(outline, measurements), comments(outline)]
+    kinds = [
+        parentheses(outline),
+        parentheses(outline),
+        quotes(outline),
+        casts(outline, measurements),
+        comments(outline),
+    ]
     kinds = [sites for sites in kinds if sites]
     by_site = {}
     for _ in range(rng.randint(1, MAX_DECORATIONS)):

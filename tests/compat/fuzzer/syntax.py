@@ -1,7 +1,7 @@
 """Finds the tokens, expressions and column references in a valid statement.
 
-This is no full parser. It follows expressions exactly, with InfluxQL's precedence, because parentheses are redundant only
-around a whole operand. Of the rest it knows only which keywords introduce expressions and sources.
+This is no full parser. It follows expressions exactly, with InfluxQL's precedence, because parentheses are redundant
+only around a whole operand. Of the rest it knows only which keywords introduce expressions and sources.
 """
 
 import dataclasses

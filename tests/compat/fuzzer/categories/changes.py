@@ -21,12 +21,19 @@ def into(gen):
         select = Select([call], source, gen.time_range(window))
         select.group = [f"time({gen.interval(window, 50)})", *gen.choice([[], ["*"]])]
         select.fill = gen.choice([None, "none", "0", "previous"])
-    select.into = gen.choice([target, f"{INTO_DATABASE}..{target}", f'"{INTO_DATABASE}"."autogen".{target}', f'"{target}"'])
-    return [select, f"SELECT * FROM {target} GROUP BY *", f"SHOW FIELD KEYS FROM {target}", f"SHOW TAG KEYS FROM {target}"]
+    select.into = gen.choice(
+        [target, f"{INTO_DATABASE}..{target}", f'"{INTO_DATABASE}"."autogen".{target}', f'"{target}"']
+    )
+    return [
+        select,
+        f"SELECT * FROM {target} GROUP BY *",
+        f"SHOW FIELD KEYS FROM {target}",
+        f"SHOW TAG KEYS FROM {target}",
+    ]
 
 
 def delete(gen):
-    """The points lie in one shard. Which tag and field keys remain depends on InfluxDB's index, so they are not listed."""
+    """The points lie in one shard. The remaining tag and field keys are not listed: they depend on the index."""
     name = f"del_{gen.rng.randrange(10**6)}"
     count = gen.rng.randint(4, 12)
 

@@ -49,7 +49,9 @@ def several_measurements(gen):
 
 
 def mixed_types(gen):
-    source = gen.choice(["mixa, mixb", "/^mix[ab]$/", "/^mix/", "mixa, mixc", "mixb, mixd", "mixc, mixd", "mixb, mixa, mixc"])
+    source = gen.choice(
+        ["mixa, mixb", "/^mix[ab]$/", "/^mix/", "mixa, mixc", "mixb, mixd", "mixc, mixd", "mixb, mixa, mixc"]
+    )
     columns = gen.choice([
         "v", "*", "v, w", "count(v)", "first(v)", "last(v), sum(w)", "max(w)", "mean(w), max(u)", "v::float",
         "v::integer", "v::string", "count(*)",
@@ -141,7 +143,9 @@ def odd_names(gen):
     key = gen.choice(table.tags)
     tag, value = identifier(key), gen.choice(table.tag_values(key) or ["x"])
     if gen.chance(0.7):
-        select.where = [gen.choice([f"{tag} = {string(value)}", f"{tag} != {string(value)}", f"{tag} =~ {regex(value)}"])]
+        select.where = [
+            gen.choice([f"{tag} = {string(value)}", f"{tag} != {string(value)}", f"{tag} =~ {regex(value)}"])
+        ]
     select.group = gen.choice([[], ["*"], [tag]])
     if is_aggregate and gen.chance(0.3):
         select.where += gen.time_range((table.start, table.end))

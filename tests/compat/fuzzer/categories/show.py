@@ -2,7 +2,16 @@
 
 from ..case import MAIN_DATABASE
 
-SOURCES = ["", "", " FROM cpu", ' FROM "disk io"', " FROM cpu, mem", " FROM /^(c|m)/", " FROM nosuch", ' FROM "ünï.cödé"']
+SOURCES = [
+    "",
+    "",
+    " FROM cpu",
+    ' FROM "disk io"',
+    " FROM cpu, mem",
+    " FROM /^(c|m)/",
+    " FROM nosuch",
+    ' FROM "ünï.cödé"',
+]
 CONDITIONS = [
     *[""] * 3,
     " WHERE host = 'h1'",
@@ -30,7 +39,9 @@ def show(gen):
     if draw <= 5:
         return f"SHOW TAG KEYS{on}{source}{where}{limit}"
     if draw <= 9:
-        keys = gen.choice([f"= {key}", f"!= {key}", "IN (host, region)", f"IN ({key}, t)", "=~ /^h/", "!~ /h/", "=~ /.*/"])
+        keys = gen.choice(
+            [f"= {key}", f"!= {key}", "IN (host, region)", f"IN ({key}, t)", "=~ /^h/", "!~ /h/", "=~ /.*/"]
+        )
         return f"SHOW TAG VALUES{on}{source} WITH KEY {keys}{where}{limit}"
     if draw <= 11:
         return f"SHOW FIELD KEYS{on}{source}{limit}"
