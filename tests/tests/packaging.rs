@@ -203,22 +203,20 @@ fn cluster(root: &Path) {
     let blocks = page("docs/clustering.md");
     let proxy = blocks.iter().position(|block| block.is("haproxy")).unwrap();
     machines.follow(&blocks[..proxy]);
-    if tools::program("haproxy", "haproxy").is_ok() {
-        let place = tempfile::tempdir().unwrap();
-        let file = place.path().join("haproxy.cfg");
-        std::fs::write(&file, &blocks[proxy].text).unwrap();
-        let _killed = machines.run(2, "systemctl kill --signal=KILL hyperbytedb");
-        // It is stopped together with the machines.
-        let asked = format!(
-            "export no_proxy=*; PATH=$PATH:/usr/sbin; haproxy -D -f {}; url=http://127.0.0.1:8086; \
-             for time in 1 2 3 4 5 6; do \
-             curl --silent --show-error --fail \"$url/write?db=demo\" --data-binary \"m v=1 $time\"; \
-             curl --silent --show-error --fail \"$url/query?db=demo\" --data-urlencode 'q=SHOW DATABASES'; done",
-            file.display()
-        );
-        let told = machines.run_beside(&asked);
-        assert_eq!(told.matches("[\"demo\"]").count(), 6, "{told}");
-    }
+    let place = tempfile::tempdir().unwrap();
+    let file = place.path().join("haproxy.cfg");
+    std::fs::write(&file, &blocks[proxy].text).unwrap();
+    let _killed = machines.run(2, "systemctl kill --signal=KILL hyperbytedb");
+    // It is stopped together with the machines.
+    let asked = format!(
+        "export no_proxy=*; PATH=$PATH:/usr/sbin; haproxy -D -f {}; url=http://127.0.0.1:8086; \
+         for time in 1 2 3 4 5 6; do \
+         curl --silent --show-error --fail \"$url/write?db=demo\" --data-binary \"m v=1 $time\"; \
+         curl --silent --show-error --fail \"$url/query?db=demo\" --data-urlencode 'q=SHOW DATABASES'; done",
+        file.display()
+    );
+    let told = machines.run_beside(&asked);
+    assert_eq!(told.matches("[\"demo\"]").count(), 6, "{told}");
     let backup = "install -d -o hyperbytedb /var/backups/hyperbytedb; \
                   sudo -u hyperbytedb hyperbytedb backup --to /var/backups/hyperbytedb";
     let _taken = machines.run(1, backup);
@@ -239,6 +237,7 @@ fn packages_and_services_do_what_the_manual_says() {
     for (program, package) in [
         ("debootstrap", "debootstrap"),
         ("systemd-nspawn", "systemd-container"),
+        ("haproxy", "haproxy"),
     ] {
         if let Err(reason) = tools::program(program, package) {
             return tools::cannot_run("the packages", &reason);
@@ -283,7 +282,7 @@ fn packages_and_services_do_what_the_manual_says() {
 fn systemd_understands_the_units() {
     let analyze = match tools::program("systemd-analyze", "systemd") {
         Ok(program) => program,
-        Err(reason) => return tools::skip("units", &reason),
+        Err(reason) => return tools::cannot_run("units", &reason),
     };
     let home = tempfile::tempdir().unwrap();
     for name in ["hyperbytedb.service", "hyperbytedb-replicator.service"] {
@@ -296,6 +295,14 @@ fn systemd_understands_the_units() {
         let told = tools::run(Command::new(&analyze).arg("verify").arg(&place));
         assert!(!told.contains(name), "{told}");
     }
+}
+
+#[test]
+fn docker_build_context_has_the_sources_and_no_local_files() {
+    if !tools::is_root() {
+        return tools::skip("the build context", "only root starts a Docker engine");
+    }
+    tools::run(&mut script("check-docker-context"));
 }
 
 /// Workflows run elsewhere, but the targets that they call must exist.
