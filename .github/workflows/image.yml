@@ -59,6 +59,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+        with:
+          # With all tags.
+          fetch-depth: 0
       - name: Join
         env:
           REGISTRY_USER: ${{ secrets.REGISTRY_USER }}
@@ -66,7 +70,10 @@ jobs:
         run: |
           docker login "${REGISTRY%%/*}" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_PASSWORD"
           version=${GITHUB_REF_NAME#v}
+          latest=$(scripts/latest-release)
           for image in hyperbytedb hyperbytedb-replicator; do
-              docker buildx imagetools create --tag "$REGISTRY/$image:$version" --tag "$REGISTRY/$image:latest" \
+              tags=(--tag "$REGISTRY/$image:$version")
+              [ "$GITHUB_REF_NAME" != "$latest" ] || tags+=(--tag "$REGISTRY/$image:latest")
+              docker buildx imagetools create "${tags[@]}" \
                   "$REGISTRY/$image:$version-amd64" "$REGISTRY/$image:$version-arm64"
           done

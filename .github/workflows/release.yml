@@ -1,8 +1,7 @@
 # What a version gives to others, for amd64 and arm64: Debian packages, a repository of them, tarballs, what they are made
 # of, and their checksums, as a draft.
 #
-# The secret PACKAGES_KEY (a private key of gpg, without a passphrase) signs the repository. With the variable PAGES the
-# repository's own web pages have it.
+# The secret PACKAGES_KEY (a private key of gpg, without a passphrase) signs the repository. pages.yml publishes it.
 name: Release
 
 on:
@@ -49,6 +48,7 @@ jobs:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
         with:
+          pattern: ubuntu-*
           path: dist
           merge-multiple: true
       - run: make checksums
@@ -74,21 +74,11 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
         run: |
-          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes \
+          prerelease=false
+          [[ $GITHUB_REF_NAME != *-* ]] || prerelease=true
+          gh release create "$GITHUB_REF_NAME" --draft --prerelease="$prerelease" --verify-tag --generate-notes \
               dist/*.deb dist/*.tar.gz dist/*.cdx.json dist/SHA256SUMS
-      - uses: actions/upload-pages-artifact@56afc609e74202658d3ffba0e8f6dda462b719fa # v3.0.1
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
+          name: repository
           path: dist/repository
-
-  pages:
-    if: vars.PAGES != '' && github.ref_type == 'tag'
-    needs: publish
-    runs-on: ubuntu-24.04
-    timeout-minutes: 10
-    permissions:
-      id-token: write
-      pages: write
-    environment:
-      name: github-pages
-    steps:
-      - uses: actions/deploy-pages@d6db90164ac5ed86f2b6aed7e0febac5b3c0c03e # v4.0.5
