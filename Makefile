@@ -1,7 +1,7 @@
 # The only door. What is built, run and tested here has one profile (release), so that nothing is compiled
 # twice; what is given to others takes the compiler longer (`make dist`).
 .DEFAULT_GOAL := run
-.PHONY: setup build run test check bench tune compat cluster sim laws damage bucket compose installed dist image image-s3 package tarball repository sbom checksums audit clean
+.PHONY: setup build run test check lint bench tune compat cluster sim laws damage bucket compose installed dist image image-s3 package tarball repository sbom checksums audit clean
 
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 # rustup's cargo may not be on the PATH of the shell that installed it.
@@ -22,23 +22,31 @@ run: setup
 	$(BUILD:--bins=--bin hyperbytedb)
 	@scripts/run $(TARGET)/release/hyperbytedb
 
-# Builds the programs as well.
+# Builds the programs as well. Tests that need root would fail much later, so this says it first.
 test:
+	@[ "$$(id -u)" = 0 ] || [ "$$HYPERBYTEDB_UNPRIVILEGED" = 1 ] || { \
+		echo 'Some tests need root. Run as root, or leave them out: HYPERBYTEDB_UNPRIVILEGED=1 make test' >&2; exit 1; }
 	@scripts/setup tests
 	cargo test --release --workspace
 	COMPAT_ONLY=fuzz scripts/compat
 
 check:
 	@scripts/setup checks
+	@scripts/lint
 	cargo fmt --all --check
 	cargo clippy --release --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS=-Dwarnings cargo doc --release --no-deps --workspace
 	@scripts/deny
 
+# The part of `make check` that needs no Rust: Python, shell scripts, TypeScript.
+lint:
+	@scripts/setup linters
+	@scripts/lint
+
 # What is known of dependencies today; fails when that cannot be found out.
 audit:
 	@scripts/setup deny
-	@ADVISORIES=needed scripts/deny
+	@scripts/deny advisories
 
 bench:
 	@scripts/setup tests
@@ -118,13 +126,13 @@ tarball: dist
 repository:
 	@scripts/repository
 
-# What both programs are made of, for those who watch over that.
+# What both programs are made of, for those who watch over that. It depends on the machine, so its name says which.
 sbom:
 	cargo install --locked --root dist/tools cargo-cyclonedx@0.5.10
 	PATH="$(CURDIR)/dist/tools/bin:$$PATH" cargo cyclonedx --quiet --format json --spec-version 1.5 \
 		--describe binaries --manifest-path hyperbytedb/Cargo.toml
-	mv hyperbytedb/hyperbytedb_bin.cdx.json dist/hyperbytedb.cdx.json
-	mv replicator/hyperbytedb-replicator_bin.cdx.json dist/hyperbytedb-replicator.cdx.json
+	mv hyperbytedb/hyperbytedb_bin.cdx.json dist/hyperbytedb-linux-$$(uname -m).cdx.json
+	mv replicator/hyperbytedb-replicator_bin.cdx.json dist/hyperbytedb-replicator-linux-$$(uname -m).cdx.json
 	rm tests/bench-client_bin.cdx.json
 
 # Of what is given to others.

@@ -26,3 +26,7 @@ jobs:
           key: ci-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'scripts/setup', 'scripts/rocksdb', 'scripts/lib/cache.sh', 'rust-toolchain.toml') }}
           restore-keys: ci-${{ runner.os }}-
       - run: .ci/run
+        env:
+          # The runner's user is not root.
+          HYPERBYTEDB_UNPRIVILEGED: 1
+      - run: make audit

@@ -11,3 +11,11 @@ DENY_DIR=$CACHE/cargo-deny/$DENY_VERSION
 DENY=$DENY_DIR/bin/cargo-deny
 
 deny_installed() { [ -x "$DENY" ]; }
+
+# The linters of scripts/lint, in a directory that is named by their versions. ShellCheck is the distribution's.
+RUFF_VERSION=0.17.8
+MYPY_VERSION=2.5.0
+BIOME_VERSION=2.6.11
+LINTERS=$CACHE/linters/ruff-$RUFF_VERSION-mypy-$MYPY_VERSION-biome-$BIOME_VERSION
+
+linters_installed() { [ -f "$LINTERS/complete" ] && [ -x "$LINTERS/bin/python" ]; }

@@ -10,18 +10,24 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use crate::node::kill_and_reap;
 
-/// Reports that a test cannot run here, and why. In CI (`CI=true`) this is a failure, because nobody would notice the
-/// skipped test.
+/// Fails a test that lacks a program or a library, so that it cannot pass without having run.
+///
+/// # Panics
+/// Always.
 pub fn cannot_run(test: &str, reason: &str) {
-    assert!(
-        std::env::var("CI").as_deref() != Ok("true"),
-        "{test} cannot run: {reason}"
-    );
-    skip(test, reason);
+    panic!("{test} cannot run: {reason}");
 }
 
-/// Reports a skipped test and the reason, bypassing the output capture of the test runner.
+/// Reports a test that lacks privileges, such as those to mount or to create namespaces. The report bypasses the output
+/// capture of the test runner.
+///
+/// # Panics
+/// Unless the user has chosen to leave such tests out, with `HYPERBYTEDB_UNPRIVILEGED=1`.
 pub fn skip(test: &str, reason: &str) {
+    assert!(
+        std::env::var("HYPERBYTEDB_UNPRIVILEGED").as_deref() == Ok("1"),
+        "{test} cannot run: {reason} (HYPERBYTEDB_UNPRIVILEGED=1 leaves out the tests that need root)"
+    );
     let _unheard = writeln!(std::io::stderr(), "SKIPPED {test}: {reason}");
 }
 
