@@ -14,6 +14,8 @@ from . import decorate
 from .case import Case, Select, Write
 from .responses import Response, difference
 
+MAX_DECORATIONS = 3
+
 
 @dataclasses.dataclass
 class Finding:
@@ -69,7 +71,9 @@ class Checker:
             return self._compare(case, index, expected, [])
 
         rng = random.Random(f"{case.seed}:{case.index}:{index}:{self.variant}")
-        decorations = decorate.draw(rng, str(step), self.measurements)
+        # Several decorations are tried one by one if they fail, which a change does not allow.
+        count = 1 if is_change(step) else rng.randint(1, MAX_DECORATIONS)
+        decorations = decorate.draw(rng, str(step), self.measurements, count)
         self.counts["decorated"] += 1
         decorated = self._compare(case, index, expected, decorations)
         # Repeating a change would hide that its decorated form did too little.
@@ -77,12 +81,17 @@ class Checker:
             return None
         if plain := self._compare(case, index, expected, []):
             return plain
-        if not decorated:
-            return None
-        if self._is_refused_by_both(decorated):
-            self.counts["refused by both"] += 1
-            return None
-        return decorated if is_change(step) else self._isolate(decorated, decorations)
+        return decorated and self._unexcused(decorated, decorations)
+
+    def _unexcused(self, finding, decorations):
+        """The finding, reduced to one decoration if that is enough; None if it is only a permitted refusal."""
+        candidates = [finding]
+        if len(decorations) > 1:
+            singles = (self._compare(finding.case, finding.step, finding.expected, [one]) for one in decorations)
+            candidates = [single for single in singles if single] or candidates
+        fault = next((candidate for candidate in candidates if not self._is_refused_by_both(candidate)), None)
+        self.counts["refused by both"] += fault is None
+        return fault
 
     def _compare(self, case, index, expected, decorations):
         statement = decorate.apply(str(case.steps[index]), decorations)
@@ -93,14 +102,6 @@ class Checker:
     def _is_refused_by_both(self, finding):
         case = finding.case
         return finding.actual.error and self.oracle.query(finding.statement, case.database, case.epoch).error
-
-    def _isolate(self, finding, decorations):
-        """The same finding with a single decoration, if one is enough."""
-        for decoration in decorations:
-            single = self._compare(finding.case, finding.step, finding.expected, [decoration])
-            if single and not self._is_refused_by_both(single):
-                return single
-        return finding
 
 
 def is_change(step):

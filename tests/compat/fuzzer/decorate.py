@@ -11,7 +11,6 @@ from .syntax import Outline
 COMMENTS = [" /* note */ ", " -- note\n", """ /* it's "x"; ) */ """, " -- it's /* x; (\n"]
 # Tokens are written without a space around these.
 JOINING_SYMBOLS = (".", "::")
-MAX_DECORATIONS = 3
 
 
 class Slot(enum.IntEnum):
@@ -25,8 +24,8 @@ class Slot(enum.IntEnum):
     OPENING_QUOTE = enum.auto()
 
 
-def draw(rng, text, measurements):
-    """A few decorations of a valid statement. Only columns of the given measurements get casts."""
+def draw(rng, text, measurements, count):
+    """Up to `count` decorations of a valid statement. Only columns of the given measurements get casts."""
     outline = Outline(text)
     # Parentheses count twice: they alone change the syntax tree.
     kinds = [
@@ -38,7 +37,7 @@ def draw(rng, text, measurements):
     ]
     kinds = [sites for sites in kinds if sites]
     by_site = {}
-    for _ in range(rng.randint(1, MAX_DECORATIONS)):
+    for _ in range(count):
         variants = rng.choice(rng.choice(kinds))
         # One site takes one variant: `""f""` and `f::field::float` are no longer redundant.
         by_site[variants[0]] = rng.choice(variants)
