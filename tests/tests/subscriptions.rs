@@ -154,3 +154,33 @@ fn servers_that_subscribe_to_each_other_deliver_each_point_once() {
         assert_eq!(node.client().rows("d", "SELECT v FROM m").len(), 50);
     }
 }
+
+#[test]
+fn subscriptions_with_a_dead_destination_share_their_memory() {
+    const DESTINATIONS: u64 = 500;
+    const WRITES: u64 = 2_000;
+    // It accepts no connection, and keeps its port from other tests.
+    let dead = std::net::TcpListener::bind("127.0.0.1:0").expect("a listener");
+    let dead = format!("http://{}", dead.local_addr().expect("its address"));
+    let sandbox =
+        Sandbox::new()
+            .with("wal", "sync", "\"off\"")
+            .with("subscriptions", "timeout", "\"100ms\"");
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    for number in 0..DESTINATIONS / 250 {
+        subscribe(client, &format!("s{number}"), "ALL", &[dead.as_str(); 250]);
+    }
+    wait::until("every delivery has failed", LIMIT, || {
+        client.write("d", "m v=0 0");
+        (counted(client, "writeFailures") >= DESTINATIONS).then_some(())
+    });
+    let before = node.resident_bytes();
+    for time in 0..WRITES {
+        client.write("d", &format!("m v=1 {time}"));
+    }
+    // A queue for each destination would need 70 bytes for each write, or 70 MB.
+    let growth = node.resident_bytes().saturating_sub(before);
+    assert!(growth < 40 << 20, "{growth} bytes");
+}

@@ -1,23 +1,24 @@
 //! Delivers accepted points to the destinations of subscriptions, like InfluxDB's subscriber service. Kapacitor, relays
 //! and secondary servers depend on it.
 //!
-//! Each destination of a subscription with mode `ALL` has its own queue; the destinations of a subscription with mode
-//! `ANY` share one. A queue is bounded by bytes and age and never slows down a write: points that do not fit are
-//! counted as lost.
+//! Each subscribed retention policy has one backlog. Each destination of a subscription with mode `ALL` has its own
+//! cursor into it; the destinations of a subscription with mode `ANY` share one. A backlog is bounded and never slows
+//! down a write: points that do not fit or wait for too long are counted as lost.
 
+mod backlog;
 mod destination;
-mod queue;
 mod worker;
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
 
 use parking_lot::RwLock;
 use points::Batch;
 use storage::Engine;
 
-use self::queue::{Message, Queue};
+use self::backlog::Backlog;
 use crate::monitor::Statistics;
 
 pub use certificates::TlsError;
@@ -26,7 +27,7 @@ pub use worker::{Delivery, Settings};
 /// Lists the identities of the servers that have already delivered a write.
 pub const PASSED: &str = "x-hyperbytedb-passed";
 
-/// A database and a retention policy. Queues go by the stored name of the database, so that a rename leaves them alone.
+/// A database and a retention policy. Backlogs go by the stored name of the database, so that a rename leaves them alone.
 pub type Target = (String, String);
 
 /// Accepts points for delivery. Cheap to clone.
@@ -37,8 +38,8 @@ struct Shared {
     engine: Arc<Engine>,
     statistics: Arc<Statistics>,
     /// Checked by every write, because most servers have no subscriptions.
-    has_queues: AtomicBool,
-    queues: RwLock<HashMap<Target, Vec<Arc<Queue>>>>,
+    has_backlogs: AtomicBool,
+    backlogs: RwLock<HashMap<Target, Arc<Backlog>>>,
 }
 
 impl Subscriber {
@@ -47,8 +48,8 @@ impl Subscriber {
         Self(Arc::new(Shared {
             engine,
             statistics,
-            has_queues: AtomicBool::new(false),
-            queues: RwLock::default(),
+            has_backlogs: AtomicBool::new(false),
+            backlogs: RwLock::default(),
         }))
     }
 
@@ -57,7 +58,7 @@ impl Subscriber {
     #[must_use]
     pub fn subscribed(&self, database: &str, policy: Option<&str>, passed: &str) -> Option<Target> {
         let shared = &self.0;
-        if !shared.has_queues.load(Ordering::Relaxed) {
+        if !shared.has_backlogs.load(Ordering::Relaxed) {
             return None;
         }
         if !passed.is_empty() {
@@ -73,14 +74,14 @@ impl Subscriber {
                 database.policy(policy).ok()?.name.clone(),
             ))
         })?;
-        let is_subscribed = shared.queues.read().contains_key(&target);
+        let is_subscribed = shared.backlogs.read().contains_key(&target);
         is_subscribed.then_some(target)
     }
 
     /// Queues points for all destinations of a policy.
     pub fn publish(&self, target: &Target, batch: &Batch, passed: &str) {
-        let queues = self.0.queues.read().get(target).cloned();
-        let Some(queues) = queues else { return };
+        let backlog = self.0.backlogs.read().get(target).cloned();
+        let Some(backlog) = backlog else { return };
         let (mut lines, mut points) = (Vec::new(), 0);
         for table in &batch.tables {
             for row in 0..table.times.len() {
@@ -102,11 +103,7 @@ impl Subscriber {
             "" => self.identity(),
             passed => format!("{passed},{}", self.identity()),
         };
-        let message = Message::new(lines.into(), points, passed.into());
-        for queue in queues {
-            let lost = queue.push(message.clone());
-            self.0.statistics.subscriptions.lost(lost);
-        }
+        backlog.append(lines, points, &passed, Instant::now());
     }
 
     /// The identity of the cluster, or of this server if it is standalone.

@@ -1,34 +1,31 @@
 //! Starts and stops deliveries as subscriptions are created and dropped.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use bytes::BytesMut;
 use certificates::{ClientFiles, Content, TlsError};
 use rustls::ClientConfig;
 use storage::Subscription;
 use tokio::task::JoinHandle;
 
+use super::backlog::{Backlog, Cursor};
 use super::destination::{Destination, Failure};
-use super::queue::{Message, Queue};
 use super::{Shared, Subscriber, Target};
 use crate::worker::Worker;
 
 const LOOK_EACH: Duration = Duration::from_secs(1);
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(5);
-/// The largest request in bytes, unless a single write is larger.
-const REQUEST_BYTES_MAX: usize = 1 << 20;
 
 /// The limits of deliveries.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// The maximum size of a queue in bytes.
+    /// The maximum size of a backlog in bytes.
     pub buffer_bytes_max: usize,
-    /// The maximum time that points wait in a queue.
+    /// The maximum time that points wait for an unreachable destination.
     pub buffer_age_max: Duration,
     /// The time limit for a response.
     pub timeout: Duration,
@@ -47,15 +44,12 @@ pub struct Delivery {
     running: HashMap<Key, Vec<Running>>,
 }
 
-/// The delivery task of a queue, which is aborted on drop.
-struct Running {
-    queue: Arc<Queue>,
-    task: JoinHandle<()>,
-}
+/// A delivery task, which is aborted on drop.
+struct Running(JoinHandle<()>);
 
 impl Drop for Running {
     fn drop(&mut self) {
-        self.task.abort();
+        self.0.abort();
     }
 }
 
@@ -79,7 +73,7 @@ impl Delivery {
         })
     }
 
-    fn start(&self, (database, subscription): &Key) -> Vec<Running> {
+    fn start(&self, (database, subscription): &Key, backlog: &Arc<Backlog>) -> Vec<Running> {
         let urls = subscription.destinations.iter();
         let destinations = urls.filter_map(|url| {
             let url = url.parse().ok()?;
@@ -95,14 +89,12 @@ impl Delivery {
         };
         let target = (database.clone(), subscription.policy.clone());
         let start = |destinations| {
-            let (bytes, age) = (self.settings.buffer_bytes_max, self.settings.buffer_age_max);
-            let queue = Arc::new(Queue::new(bytes, age));
-            let shared = self.subscriber.0.clone();
-            let delivering = deliver(shared, queue.clone(), target.clone(), destinations);
-            Running {
-                queue,
-                task: tokio::spawn(delivering),
-            }
+            Running(tokio::spawn(deliver(
+                self.subscriber.0.clone(),
+                (target.clone(), backlog.cursor()),
+                destinations,
+                self.settings.buffer_age_max,
+            )))
         };
         let groups = groups.into_iter().filter(|group| !group.is_empty());
         groups.map(start).collect()
@@ -114,7 +106,7 @@ impl Worker for Delivery {
 
     async fn work(&mut self) {
         let shared = self.subscriber.0.clone();
-        let wanted: Vec<Key> = shared.engine.with_schema(|schema| {
+        let wanted: HashSet<Key> = shared.engine.with_schema(|schema| {
             let databases = schema.databases.values();
             let all = databases.flat_map(|database| {
                 let subscriptions = database.subscriptions.iter().cloned();
@@ -122,28 +114,23 @@ impl Worker for Delivery {
             });
             all.collect()
         });
-        let before = self.running.len();
         self.running.retain(|key, _| wanted.contains(key));
-        let mut has_changed = self.running.len() != before;
+        let previous = shared.backlogs.read().clone();
+        let mut backlogs: HashMap<Target, Arc<Backlog>> = HashMap::new();
         for key in wanted {
+            let target = (key.0.clone(), key.1.policy.clone());
+            let backlog = backlogs.entry(target).or_insert_with_key(|target| {
+                let new = || Arc::new(Backlog::new(self.settings.buffer_bytes_max));
+                previous.get(target).cloned().unwrap_or_else(new)
+            });
             if !self.running.contains_key(&key) {
-                let started = self.start(&key);
+                let started = self.start(&key, backlog);
                 self.running.insert(key, started);
-                has_changed = true;
             }
         }
-        if !has_changed {
-            return;
-        }
-        let mut queues: HashMap<Target, Vec<Arc<Queue>>> = HashMap::new();
-        for ((database, subscription), running) in &self.running {
-            let target = (database.clone(), subscription.policy.clone());
-            let own = running.iter().map(|running| running.queue.clone());
-            queues.entry(target).or_default().extend(own);
-        }
-        let has_queues = !queues.is_empty();
-        *shared.queues.write() = queues;
-        shared.has_queues.store(has_queues, Ordering::Relaxed);
+        let has_backlogs = !backlogs.is_empty();
+        *shared.backlogs.write() = backlogs;
+        shared.has_backlogs.store(has_backlogs, Ordering::Relaxed);
     }
 
     async fn rest(&mut self) {
@@ -151,71 +138,70 @@ impl Worker for Delivery {
     }
 }
 
-/// Delivers the messages of a queue in order. After a failure, the next destination takes over if there are several.
+/// Delivers the points after a cursor in order. After a failure, the next destination takes over if there are several.
 async fn deliver(
     shared: Arc<Shared>,
-    queue: Arc<Queue>,
-    target: Target,
+    (target, mut cursor): (Target, Cursor),
     mut destinations: Vec<Destination>,
+    age_max: Duration,
 ) {
     let counters = &shared.statistics.subscriptions;
+    let count_lost = |cursor: &mut Cursor, destination: &Destination, reason: &str| {
+        let lost = cursor.take_lost_points();
+        if lost > 0 {
+            counters.lost(lost);
+            tracing::warn!(destination = destination.name(), lost, "{reason}");
+        }
+    };
     let (mut at, mut pause) = (0, RETRY_MIN);
     loop {
-        let messages = queue.take(REQUEST_BYTES_MAX).await;
-        let points = messages.iter().map(|message| message.points).sum();
-        let passed = messages[0].passed.clone();
+        cursor.wait().await;
+        let chunk = cursor.peek();
         let destination = &mut destinations[at];
+        let overflow =
+            "points dropped: the backlog of a subscriber exceeds subscriptions.buffer_max_mb";
+        count_lost(&mut cursor, destination, overflow);
+        let Some(chunk) = chunk else { continue };
         let database = shared.engine.with_schema(|schema| {
             let database = schema.stored_database(&target.0);
             database.map_or(&target.0, |own| &own.name).clone()
         });
         let named = (database, target.1.clone());
-        match destination.send(&named, joined(&messages), &passed).await {
+        match destination
+            .send(&named, chunk.lines.clone(), &chunk.passed)
+            .await
+        {
             Ok(()) => {
-                counters.points_written.add(points);
+                cursor.advance(&chunk);
+                counters.points_written.add(chunk.points);
                 pause = RETRY_MIN;
             }
             Err(Failure::Refused(reason)) => {
+                cursor.advance(&chunk);
                 counters.failures.add(1);
-                counters.lost(points);
-                let name = destination.name();
+                counters.lost(chunk.points);
                 tracing::warn!(
-                    destination = name,
-                    points,
+                    destination = destination.name(),
+                    points = chunk.points,
                     "subscriber rejected points: {reason}"
                 );
             }
             Err(Failure::Temporary(reason)) => {
+                // The chunk would keep its page in memory during the pause.
+                drop(chunk);
                 counters.failures.add(1);
-                let name = destination.name();
                 tracing::debug!(
-                    destination = name,
+                    destination = destination.name(),
                     "points of a subscription wait: {reason}"
                 );
-                let lost = queue.put_back(messages) + queue.expire();
-                if lost > 0 {
-                    counters.lost(lost);
-                    tracing::warn!(
-                        destination = name,
-                        lost,
-                        "subscriber unreachable for too long, points dropped: {reason}"
-                    );
-                }
+                cursor.expire(age_max, Instant::now());
+                let expired =
+                    format!("subscriber unreachable for too long, points dropped: {reason}");
+                count_lost(&mut cursor, destination, &expired);
                 tokio::time::sleep(pause).await;
                 pause = (pause * 2).min(RETRY_MAX);
                 at = (at + 1) % destinations.len();
             }
         }
     }
-}
-
-fn joined(messages: &[Message]) -> bytes::Bytes {
-    if let [only] = messages {
-        return only.lines.clone();
-    }
-    let mut all = BytesMut::new();
-    for message in messages {
-        all.extend_from_slice(&message.lines);
-    }
-    all.freeze()
 }

@@ -1,0 +1,343 @@
+//! The undelivered points of a retention policy, stored once for all its subscriptions.
+//!
+//! Writes append to a sequence of pages, and each delivery task has a cursor into it. So neither the memory nor the time
+//! of a write depends on the number of destinations. A page is freed when all cursors have passed it, or when the
+//! backlog exceeds its size; a cursor that is left behind counts the points that it has missed.
+//!
+//! A request is the rest of one page. Sealed pages are shared without a copy. The last page still grows, so a cursor
+//! copies its part of it, but only up to [`COPY_BYTES_MAX`]: beyond that, it seals the page.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+/// The largest page, and thus request, unless a single write is larger.
+const PAGE_BYTES_MAX: usize = 1 << 20;
+/// A full backlog has at least this many pages, so that it does not drop too much at once.
+const PAGES_MIN: usize = 8;
+/// A page takes writes for this long. It is the precision of the age limit.
+const PAGE_SPAN: Duration = Duration::from_secs(1);
+/// The memory of a page besides its lines, which counts towards the limit.
+const PAGE_OVERHEAD_BYTES: usize = 256;
+const COPY_BYTES_MAX: usize = 32 << 10;
+
+/// The bytes and points that were appended before some write.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct Position {
+    bytes: u64,
+    points: u64,
+}
+
+#[derive(Debug)]
+enum Lines {
+    Open(Vec<u8>),
+    Sealed(Bytes),
+}
+
+/// Consecutive writes with the same [`super::PASSED`] header.
+#[derive(Debug)]
+struct Page {
+    start: Position,
+    end: Position,
+    lines: Lines,
+    passed: Arc<str>,
+    first_write: Instant,
+    last_write: Instant,
+}
+
+impl Page {
+    fn seal(&mut self) -> Bytes {
+        let sealed = match &mut self.lines {
+            Lines::Open(lines) => Bytes::from(std::mem::take(lines).into_boxed_slice()),
+            Lines::Sealed(lines) => return lines.clone(),
+        };
+        self.lines = Lines::Sealed(sealed.clone());
+        sealed
+    }
+
+    fn lines_from(&mut self, position: Position) -> Bytes {
+        let offset = (position.bytes - self.start.bytes) as usize;
+        match &self.lines {
+            Lines::Open(lines) if lines.len() - offset <= COPY_BYTES_MAX => {
+                Bytes::copy_from_slice(&lines[offset..])
+            }
+            _ => self.seal().slice(offset..),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+struct State {
+    pages: VecDeque<Page>,
+    end: Position,
+    /// The byte position and the id of each cursor, the slowest first.
+    cursors: BTreeSet<(u64, u64)>,
+    next_cursor_id: u64,
+}
+
+impl State {
+    fn start(&self) -> Position {
+        self.pages.front().map_or(self.end, |page| page.start)
+    }
+
+    fn memory_bytes(&self) -> usize {
+        (self.end.bytes - self.start().bytes) as usize + self.pages.len() * PAGE_OVERHEAD_BYTES
+    }
+
+    fn free_delivered_pages(&mut self) {
+        let slowest = self.cursors.first().map_or(u64::MAX, |(bytes, _)| *bytes);
+        let delivered = self.pages.partition_point(|page| page.end.bytes <= slowest);
+        self.pages.drain(..delivered);
+    }
+}
+
+/// The points of a retention policy that some destination has not received yet, bounded by size.
+#[derive(Debug)]
+pub struct Backlog {
+    bytes_max: usize,
+    state: Mutex<State>,
+    appended: Notify,
+}
+
+impl Backlog {
+    #[must_use]
+    pub fn new(bytes_max: usize) -> Self {
+        Self {
+            bytes_max,
+            state: Mutex::default(),
+            appended: Notify::new(),
+        }
+    }
+
+    /// Appends the line protocol of a write, and drops the oldest pages if there is no room.
+    pub fn append(&self, lines: Vec<u8>, points: u64, passed: &str, now: Instant) {
+        let page_bytes_max = PAGE_BYTES_MAX.min(self.bytes_max / PAGES_MIN);
+        let mut state = self.state.lock();
+        let start = state.end;
+        let end = Position {
+            bytes: start.bytes + lines.len() as u64,
+            points: start.points + points,
+        };
+        state.end = end;
+        if let Some(page) = state.pages.back_mut()
+            && let Lines::Open(open) = &mut page.lines
+            && open.len() + lines.len() <= page_bytes_max
+            && *page.passed == *passed
+            && now.saturating_duration_since(page.first_write) < PAGE_SPAN
+        {
+            open.extend_from_slice(&lines);
+            (page.end, page.last_write) = (end, now);
+        } else {
+            if let Some(page) = state.pages.back_mut() {
+                page.seal();
+            }
+            state.pages.push_back(Page {
+                start,
+                end,
+                lines: Lines::Open(lines),
+                passed: passed.into(),
+                first_write: now,
+                last_write: now,
+            });
+        }
+        while state.memory_bytes() > self.bytes_max {
+            state.pages.pop_front();
+        }
+        drop(state);
+        self.appended.notify_waiters();
+    }
+
+    /// A cursor for the points that are appended from now on.
+    #[must_use]
+    pub fn cursor(self: &Arc<Self>) -> Cursor {
+        let mut state = self.state.lock();
+        let (id, position) = (state.next_cursor_id, state.end);
+        state.next_cursor_id += 1;
+        state.cursors.insert((position.bytes, id));
+        Cursor {
+            backlog: self.clone(),
+            id,
+            position,
+            lost_points: 0,
+        }
+    }
+}
+
+/// The points of one request.
+#[derive(Debug)]
+pub struct Chunk {
+    /// Line protocol with times in nanoseconds.
+    pub lines: Bytes,
+    pub points: u64,
+    /// The [`super::PASSED`] header.
+    pub passed: Arc<str>,
+    end: Position,
+}
+
+/// The progress of one delivery task through a backlog.
+#[derive(Debug)]
+pub struct Cursor {
+    backlog: Arc<Backlog>,
+    id: u64,
+    position: Position,
+    lost_points: u64,
+}
+
+impl Cursor {
+    /// Waits until points were appended after this cursor. They may have been dropped since.
+    pub async fn wait(&self) {
+        let appended = self.backlog.appended.notified();
+        let is_at_end = self.backlog.state.lock().end == self.position;
+        if is_at_end {
+            appended.await;
+        }
+    }
+
+    /// Skips dropped pages and returns the next points. They stay in the backlog until [`Cursor::advance`].
+    pub fn peek(&mut self) -> Option<Chunk> {
+        let backlog = self.backlog.clone();
+        let mut state = backlog.state.lock();
+        let start = state.start();
+        self.skip_to(start, &mut state);
+        let position = self.position;
+        let index = state
+            .pages
+            .partition_point(|page| page.end.bytes <= position.bytes);
+        let page = state.pages.get_mut(index)?;
+        Some(Chunk {
+            lines: page.lines_from(position),
+            points: page.end.points - position.points,
+            passed: page.passed.clone(),
+            end: page.end,
+        })
+    }
+
+    /// Moves past a chunk that was delivered or rejected.
+    pub fn advance(&mut self, chunk: &Chunk) {
+        let backlog = self.backlog.clone();
+        self.move_to(chunk.end, &mut backlog.state.lock());
+    }
+
+    /// Skips the pages that were dropped or have waited for longer than `age_max`.
+    pub fn expire(&mut self, age_max: Duration, now: Instant) {
+        let backlog = self.backlog.clone();
+        let mut state = backlog.state.lock();
+        let is_expired = |page: &Page| now.saturating_duration_since(page.last_write) > age_max;
+        let first_kept = state.pages.get(state.pages.partition_point(is_expired));
+        let start = first_kept.map_or(state.end, |page| page.start);
+        self.skip_to(start, &mut state);
+    }
+
+    /// The number of points that were skipped since the last call.
+    pub fn take_lost_points(&mut self) -> u64 {
+        std::mem::take(&mut self.lost_points)
+    }
+
+    fn skip_to(&mut self, position: Position, state: &mut State) {
+        if position.bytes > self.position.bytes {
+            self.lost_points += position.points - self.position.points;
+            self.move_to(position, state);
+        }
+    }
+
+    fn move_to(&mut self, position: Position, state: &mut State) {
+        state.cursors.remove(&(self.position.bytes, self.id));
+        state.cursors.insert((position.bytes, self.id));
+        self.position = position;
+        state.free_delivered_pages();
+    }
+}
+
+impl Drop for Cursor {
+    fn drop(&mut self) {
+        let mut state = self.backlog.state.lock();
+        state.cursors.remove(&(self.position.bytes, self.id));
+        state.free_delivered_pages();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const AGE_MAX: Duration = Duration::from_secs(5);
+
+    /// Delivers one chunk, and returns the numbers of its lines.
+    fn deliver(cursor: &mut Cursor) -> Option<Vec<u64>> {
+        let chunk = cursor.peek()?;
+        cursor.advance(&chunk);
+        let text = std::str::from_utf8(&chunk.lines).unwrap();
+        let numbers = text.lines().map(|line| {
+            let (number, passed) = line.trim_end().split_once(' ').unwrap();
+            assert_eq!(passed, &*chunk.passed);
+            number.parse().unwrap()
+        });
+        let numbers: Vec<u64> = numbers.collect();
+        assert_eq!(numbers.len() as u64, chunk.points);
+        Some(numbers)
+    }
+
+    proptest! {
+        /// A step is an action, a cursor or header, and the length of a line.
+        #[test]
+        fn every_point_is_delivered_in_order_or_counted_as_lost(
+            steps in prop::collection::vec((0..8, 0..3_usize, 0..40_000_usize), 0..200),
+            bytes_max in prop::sample::select(vec![30_000, 500_000, usize::MAX]),
+            expires in any::<bool>(),
+        ) {
+            let backlog = Arc::new(Backlog::new(bytes_max));
+            let mut cursors = [(); 3].map(|()| (backlog.cursor(), Vec::new()));
+            let (mut now, mut written) = (Instant::now(), 0);
+            for (action, index, length) in steps {
+                let (cursor, delivered) = &mut cursors[index];
+                match action {
+                    0..=3 => {
+                        let passed = if index == 0 { "a" } else { "b" };
+                        let line = format!("{written} {passed}{}\n", " ".repeat(length));
+                        backlog.append(line.into_bytes(), 1, passed, now);
+                        written += 1;
+                    }
+                    4 | 5 => delivered.extend(deliver(cursor).unwrap_or_default()),
+                    6 if expires => cursor.expire(AGE_MAX, now),
+                    _ => now += Duration::from_millis(700),
+                }
+                prop_assert!(backlog.state.lock().memory_bytes() <= bytes_max);
+            }
+            for (cursor, delivered) in &mut cursors {
+                delivered.extend(std::iter::from_fn(|| deliver(cursor)).flatten());
+                let lost = cursor.take_lost_points();
+                prop_assert!(delivered.is_sorted_by(|a, b| a < b));
+                prop_assert_eq!(delivered.len() as u64 + lost, written);
+                prop_assert!(lost == 0 || expires || bytes_max != usize::MAX);
+            }
+            prop_assert_eq!(backlog.state.lock().memory_bytes(), 0);
+        }
+    }
+
+    #[test]
+    fn expiry_skips_old_points_for_one_cursor_only() {
+        let (backlog, start) = (Arc::new(Backlog::new(1 << 20)), Instant::now());
+        let (mut dead, mut slow) = (backlog.cursor(), backlog.cursor());
+        backlog.append(b"0 a\n".to_vec(), 1, "a", start);
+        backlog.append(b"1 a\n".to_vec(), 1, "a", start + AGE_MAX);
+        dead.expire(AGE_MAX, start + AGE_MAX + PAGE_SPAN);
+        assert_eq!(dead.take_lost_points(), 1);
+        assert_eq!(deliver(&mut dead), Some(vec![1]));
+        assert_eq!(deliver(&mut slow), Some(vec![0]));
+    }
+
+    #[test]
+    fn large_chunks_of_two_cursors_share_their_memory() {
+        let backlog = Arc::new(Backlog::new(64 << 20));
+        let mut cursors = [backlog.cursor(), backlog.cursor()];
+        backlog.append(vec![b'x'; COPY_BYTES_MAX + 1], 1, "a", Instant::now());
+        let [first, second] = cursors.each_mut().map(|cursor| cursor.peek().unwrap());
+        assert_eq!(first.lines.as_ptr(), second.lines.as_ptr());
+    }
+}
