@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use clap::error::{ContextKind, ContextValue};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
@@ -18,6 +19,7 @@ use commands::{
 };
 use node::config::{self, Config};
 use observability::private_files::{keep_private, make_private};
+use observability::secrets::redact_url;
 
 /// The time to wait for the threads of abandoned requests before the process exits.
 const LEAVE: Duration = Duration::from_secs(1);
@@ -104,7 +106,8 @@ enum ConfigCommand {
 
 /// Parses the arguments. Without `--url`, commands that talk to a node use the one described by `--config`.
 fn parse() -> Arguments {
-    let matches = Arguments::command().get_matches();
+    let matches = Arguments::command().try_get_matches();
+    let matches = matches.unwrap_or_else(|error| without_secrets(error).exit());
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let config = arguments.config.as_deref();
     let config = config.filter(|_| asks_default_node(&matches));
@@ -114,6 +117,20 @@ fn parse() -> Arguments {
     };
     let matches = asking(health::address_of(&config)).get_matches();
     Arguments::from_arg_matches(&matches).unwrap_or(arguments)
+}
+
+/// Redacts the arguments and variables that an error of the command line quotes.
+fn without_secrets(mut error: clap::Error) -> clap::Error {
+    for kind in [
+        ContextKind::InvalidValue,
+        ContextKind::InvalidArg,
+        ContextKind::InvalidSubcommand,
+    ] {
+        if let Some(ContextValue::String(text)) = error.get(kind) {
+            error.insert(kind, ContextValue::String(redact_url(text)));
+        }
+    }
+    error
 }
 
 /// Returns true if the command talks to a node and no URL was given.
@@ -256,6 +273,18 @@ fn serve(config: Config, notes: &[String]) -> ExitCode {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn help_shows_the_value_of_no_variable() {
+        let mut commands = vec![Arguments::command()];
+        while let Some(command) = commands.pop() {
+            for argument in command.get_arguments() {
+                let is_hidden = argument.get_env().is_none() || argument.is_hide_env_values_set();
+                assert!(is_hidden, "{command} --{}", argument.get_id());
+            }
+            commands.extend(command.get_subcommands().cloned());
+        }
+    }
 
     #[test]
     fn commands_ask_the_node_of_the_configuration_unless_they_are_told_of_another() {

@@ -63,7 +63,7 @@ pub(crate) struct Target {
 impl Target {
     /// Parses `http://host[:port][/path]`. Traces are sent to `/v1/traces` below the path.
     pub(crate) fn parse(endpoint: &str) -> Result<Self, String> {
-        let wrong = |what: &str| Err(format!("{endpoint:?} {what}"));
+        let wrong = |what: &str| Err(format!("{:?} {what}", crate::secrets::redact_url(endpoint)));
         let uri: hyper::Uri = match endpoint.parse() {
             Ok(uri) => uri,
             Err(_) => return wrong("is no URL such as http://127.0.0.1:4318"),

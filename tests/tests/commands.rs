@@ -48,6 +48,48 @@ fn shells_and_man_know_the_commands() {
     assert!(page.expect("a page").contains("line protocol"));
 }
 
+#[test]
+fn help_and_errors_show_no_password_of_a_url() {
+    let sandbox = Sandbox::new();
+    let nobody = tools::free_address();
+    for url in [
+        format!("http://u:hunter2@{nobody}"),
+        format!("http://{nobody}/?u=u&p=hunter2"),
+        "http://u:hunter2@127.0.0.1:port".to_string(),
+        "http://u:a hunter2@127.0.0.1:port".to_string(),
+        "u:hunter2@127.0.0.1:1".to_string(),
+    ] {
+        let node = format!("http://{nobody}");
+        let runs: [(&str, &[&str]); 10] = [
+            ("HYPERBYTEDB_URL", &["query", "--help"]),
+            ("HYPERBYTEDB_URL", &["health", "--help"]),
+            ("HYPERBYTEDB_URL", &["query", "SHOW DATABASES"]),
+            ("HYPERBYTEDB_URL", &["health"]),
+            ("UNUSED", &["health", &url]),
+            ("UNUSED", &[&url]),
+            ("UNUSED", &["doctor", "--against", &url, "--url", &node]),
+            (
+                "UNUSED",
+                &["migrate", "plan", "--from", &url, "--url", &node],
+            ),
+            ("HYPERBYTEDB__LOGGING__OTLP_ENDPOINT", &["config", "check"]),
+            ("HYPERBYTEDB__STORAGE__S3__ENDPOINT", &["config", "check"]),
+        ];
+        for (variable, arguments) in runs {
+            let mut command = sandbox.command(arguments);
+            if arguments[0] == "config" {
+                // Without a bucket's name, the check ends with the errors of the configuration.
+                command.env("HYPERBYTEDB__STORAGE__BACKEND", "s3");
+            }
+            let output = command.env(variable, &url).output().expect("it runs");
+            let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
+            let is_misspelt = text.contains("unexpected argument '--");
+            assert!(!text.is_empty() && !is_misspelt, "{arguments:?}: {text}");
+            assert!(!text.contains("hunter2"), "{url} {arguments:?}: {text}");
+        }
+    }
+}
+
 /// docs/command-line.md lists these statuses. `cluster.rs` covers status 5.
 #[test]
 fn scripts_can_tell_how_a_command_ended() {

@@ -14,7 +14,7 @@ use hyper::body::Incoming;
 use hyper::client::conn::http1::SendRequest;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, RETRY_AFTER};
 use hyper::{Method, Request, Response};
-use node::http_client;
+use node::http_client::{self, redact_url};
 use percent_encoding::percent_decode_str;
 use rustls::ClientConfig;
 use serde_json::Value;
@@ -35,6 +35,7 @@ pub struct Connection {
         long,
         global = true,
         env = "HYPERBYTEDB_URL",
+        hide_env_values = true,
         default_value = "http://127.0.0.1:8086"
     )]
     url: Url,
@@ -68,7 +69,7 @@ pub struct Connection {
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectionError {
     #[error("{url} does not answer: {message}")]
-    Unreachable { url: Url, message: String },
+    Unreachable { url: String, message: String },
     /// With the node's message.
     #[error("{0}")]
     Refused(String),
@@ -243,9 +244,9 @@ impl Connection {
     /// # Errors
     /// When the URL is invalid.
     pub fn to(url: &str, certificate: Option<String>) -> Result<Self, ConnectionError> {
-        let url = url
-            .parse()
-            .map_err(|error| ConnectionError::Refused(format!("{url} is not a URL: {error}")))?;
+        let url = url.parse().map_err(|error| {
+            ConnectionError::Refused(format!("{} is not a URL: {error}", redact_url(url)))
+        })?;
         Ok(Self {
             url,
             user: None,
@@ -275,7 +276,10 @@ impl Connection {
     /// The URL without credentials.
     #[must_use]
     pub fn name(&self) -> String {
-        self.public_url().to_string()
+        let mut url = self.url.clone();
+        // Removing them fails for `user:password@host`, which parses as a scheme and a path.
+        let _unchanged = url.set_username("").and_then(|()| url.set_password(None));
+        redact_url(url.as_str())
     }
 
     /// Adds a header to every request.
@@ -328,18 +332,11 @@ impl Connection {
         Ok(serde_json::from_slice(&answer).unwrap_or(Value::Null))
     }
 
-    fn public_url(&self) -> Url {
-        let mut url = self.url.clone();
-        // This fails only for URLs that cannot contain any.
-        let _unchanged = url.set_username("").and_then(|()| url.set_password(None));
-        url
-    }
-
     /// The error of a server that does not answer.
     #[must_use]
     pub fn unreachable(&self, message: impl ToString) -> ConnectionError {
         ConnectionError::Unreachable {
-            url: self.public_url(),
+            url: self.name(),
             message: message.to_string(),
         }
     }

@@ -20,7 +20,7 @@ pub struct Health {
     #[arg(long)]
     ready: bool,
     /// URL of another node (default: the node of the configuration)
-    #[arg(long, env = "HYPERBYTEDB_URL")]
+    #[arg(long, env = "HYPERBYTEDB_URL", hide_env_values = true)]
     url: Option<String>,
     /// PEM file with the node's CA or its own certificate (default: the system's trusted CAs)
     #[arg(long, requires = "url")]

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use chrono::{DateTime, SecondsFormat};
 use influxql::{TIME_MAX, TIME_MIN};
 use node::config::ConfigError;
+use node::http_client::redact_urls_in;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -107,6 +108,8 @@ pub fn fail(error: &dyn Display) -> ExitCode {
 }
 
 fn complain(text: &str) {
+    // Errors of other servers and libraries quote URLs, too.
+    let text = &redact_urls_in(text);
     let text = match std::io::stderr().is_terminal() {
         true => readable(text),
         false => text.into(),

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use influxql::ast::Statement;
 use influxql::{parse_query, quote_ident, quote_string};
+use observability::secrets::redact_urls_in;
 use query::error::QueryError;
 use storage::{Engine, StorageError};
 
@@ -141,7 +142,7 @@ impl FirstStart {
 
     async fn run_all(self, query: &QueryService, in_cluster: bool) {
         for statement in self.statements {
-            let text = statement.to_string();
+            let text = redact_urls_in(&statement.to_string());
             loop {
                 let statement = statement.clone();
                 let done = query.blocking(move |service| service.run_alone(&statement));

@@ -1,5 +1,7 @@
 //! The readable report of a migration.
 
+use node::http_client::redact_urls_in;
+
 use super::super::output::{aligned, bytes, count, print, print_json, time};
 use super::claim::Lost;
 use super::proof::Difference;
@@ -11,7 +13,11 @@ const SHOWN: usize = 20;
 /// Prints a table of what was brought, and what was not.
 pub fn show(steps: &Steps, as_json: bool) {
     if as_json {
-        return print_json(steps);
+        let mut json = serde_json::json!(steps);
+        // The destinations of subscriptions may contain passwords.
+        let postponed = steps.postponed.iter();
+        json["postponed"] = postponed.map(|text| redact_urls_in(text)).collect();
+        return print_json(&json);
     }
     let mut rows = vec![
         [

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use influxdb_files::{Column, Damage, History, Reason, Rows, Schema};
+use node::http_client::redact_url;
 use points::{FieldColumn, Strings, Table, TagSet, Values};
 
 use super::super::connection::{Connection, ConnectionError};
@@ -66,7 +67,8 @@ impl Old {
     pub fn name(&self) -> String {
         match self.connection() {
             Some(Ok(connection)) => connection.name(),
-            _ => self.from.clone(),
+            Some(Err(_)) => redact_url(&self.from),
+            None => self.from.clone(),
         }
     }
 
@@ -89,6 +91,14 @@ impl Old {
             return Ok(Source::Server(Box::new(Server::open(&connection?)?)));
         }
         let path = Path::new(self.from.strip_prefix(BACKUP).unwrap_or(&self.from));
+        if self.from.contains('@') && !path.exists() {
+            // It may be a URL with a password, which the errors of files would quote.
+            let from = redact_url(&self.from);
+            return Err(format!(
+                "{from} is neither a directory nor a URL that begins with http:// or https://"
+            )
+            .into());
+        }
         let mut source = influxdb_files::Source::find(path)?;
         if let influxdb_files::Source::Backup { scratch, .. } = &mut source
             && let Some(own) = &self.scratch

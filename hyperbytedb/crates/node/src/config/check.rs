@@ -8,6 +8,7 @@ use figment::providers::Serialized;
 use figment::value::{Dict, Value};
 use points::line_protocol::Precision;
 
+use observability::secrets::redact_url;
 use observability::tracing::{check_endpoint, check_level};
 
 use super::keys::{Config, ContinuousQueries, S3, Subscriptions, Udp};
@@ -58,6 +59,11 @@ fn fitting(known: &Dict, given: Dict, prefix: &str, mistakes: &mut Vec<String>) 
             }
             (Value::String(tag, _), Value::Bool(_, flag)) => {
                 kept.insert(key, Value::String(*tag, flag.to_string()));
+            }
+            (Value::Array(tag, _), Value::String(_, text)) => {
+                let entries = text.split(',').map(str::trim);
+                let entries = entries.filter(|entry| !entry.is_empty()).map(Value::from);
+                kept.insert(key, Value::Array(*tag, entries.collect()));
             }
             (default, value) if kind(default) == kind(&value) => {
                 kept.insert(key, value);
@@ -266,7 +272,10 @@ fn s3(keys: &S3, check: &mut impl FnMut(bool, String)) {
     );
     check(
         keys.endpoint.is_empty() || url::Url::parse(&keys.endpoint).is_ok(),
-        format!("storage.s3.endpoint: {:?} is not a URL", keys.endpoint),
+        format!(
+            "storage.s3.endpoint: {:?} is not a URL",
+            redact_url(&keys.endpoint)
+        ),
     );
     check(
         keys.access_key_id.is_empty() == keys.secret_access_key.is_empty(),

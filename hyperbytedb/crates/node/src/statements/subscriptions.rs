@@ -1,6 +1,7 @@
 //! `CREATE`, `DROP` and `SHOW SUBSCRIPTIONS`.
 
 use influxql::ast::CreateSubscription;
+use observability::secrets::redact_url;
 use query::error::QueryError;
 use query::expression::value::Value;
 use query::output::SeriesChunk;
@@ -34,7 +35,7 @@ pub fn create(create: &CreateSubscription, changes: &Changes) -> Result<(), Quer
 /// InfluxDB requires an explicit port, even if it is the default one.
 fn check_destination(destination: &str) -> Result<(), QueryError> {
     let invalid = || {
-        let shown = without_credentials(destination);
+        let shown = redact_url(destination);
         QueryError::Invalid(format!("invalid subscription URL: {shown}"))
     };
     let url = Url::parse(destination).map_err(|_| invalid())?;
@@ -48,15 +49,6 @@ fn check_destination(destination: &str) -> Result<(), QueryError> {
         return Err(invalid());
     }
     Ok(())
-}
-
-/// Removes credentials, because errors are logged.
-fn without_credentials(destination: &str) -> String {
-    let begin = destination.find("://").map_or(0, |at| at + 3);
-    match destination[begin..].rsplit_once('@') {
-        None => destination.to_string(),
-        Some((_, rest)) => format!("{}[REDACTED]@{rest}", &destination[..begin]),
-    }
 }
 
 /// One table for each database that has subscriptions.
@@ -83,13 +75,12 @@ pub fn show(engine: &Engine) -> Vec<SeriesChunk> {
 
 #[cfg(test)]
 mod tests {
-    use super::{check_destination, without_credentials};
+    use super::check_destination;
 
     #[test]
     fn errors_show_no_credentials() {
-        let shown = without_credentials("http://u:p@ss@host:port");
-        assert_eq!(shown, "http://[REDACTED]@host:port");
-        assert_eq!(without_credentials("host:1"), "host:1");
+        let error = check_destination("http://u:p@ss@host:port").unwrap_err();
+        assert!(error.to_string().ends_with(" http://[REDACTED]@host:port"));
     }
 
     #[test]

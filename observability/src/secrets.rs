@@ -1,0 +1,73 @@
+//! Removes the credentials of URLs from messages. Messages often quote invalid URLs, so no URL parser is used.
+
+const REDACTED: &str = "[REDACTED]";
+/// Query parameters that carry a secret.
+const SECRET_PARAMETERS: [&str; 3] = ["p", "password", "token"];
+
+/// Redacts a value that was meant to be a URL: everything between its scheme, if it has one, and its last `@`, and the
+/// values of secret parameters.
+#[must_use]
+pub fn redact_url(url: &str) -> String {
+    let Some((front, address)) = url.rsplit_once('@') else {
+        return redact_parameters(url);
+    };
+    let scheme = front.find("://").map_or("", |end| &front[..end + 3]);
+    if redact_parameters(front) != front {
+        // The `@` is part of a secret parameter, or follows one.
+        return format!("{scheme}{REDACTED}");
+    }
+    format!("{scheme}{REDACTED}@{}", redact_parameters(address))
+}
+
+/// Redacts every word of a text that contains a URL.
+#[must_use]
+pub fn redact_urls_in(text: &str) -> String {
+    let redact_word = |word: &str| {
+        if !word.contains("://") {
+            return word.to_string();
+        }
+        let url = word.trim_end_matches(|c: char| c.is_whitespace() || "'\"`,;:".contains(c));
+        format!("{}{}", redact_url(url), &word[url.len()..])
+    };
+    let words = text.split_inclusive(char::is_whitespace);
+    words.map(redact_word).collect()
+}
+
+fn redact_parameters(url: &str) -> String {
+    let Some((address, query)) = url.split_once('?') else {
+        return url.to_string();
+    };
+    let redact_pair = |pair: &str| match pair.split_once('=') {
+        Some((name, _)) if SECRET_PARAMETERS.contains(&name) => format!("{name}={REDACTED}"),
+        _ => pair.to_string(),
+    };
+    let pairs: Vec<String> = query.split('&').map(redact_pair).collect();
+    format!("{address}?{}", pairs.join("&"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn credentials_are_removed_from_valid_and_invalid_urls() {
+        for (url, redacted) in [
+            ("http://u:p@ss@host:port", "http://[REDACTED]@host:port"),
+            ("https://u:a/b c#d@host", "https://[REDACTED]@host"),
+            ("u:secret@host:8086", "[REDACTED]@host:8086"),
+            ("http://host/?u=a&p=secret", "http://host/?u=a&p=[REDACTED]"),
+            ("http://host/?p=sec@ret", "http://[REDACTED]"),
+            ("http://host:1/path?db=d", "http://host:1/path?db=d"),
+        ] {
+            assert_eq!(redact_url(url), redacted);
+        }
+    }
+
+    #[test]
+    fn a_text_keeps_everything_but_the_credentials() {
+        assert_eq!(
+            redact_urls_in("me@home: ALL 'http://u:p@a:1', 'udp://b:2?token=t'\n"),
+            "me@home: ALL 'http://[REDACTED]@a:1', 'udp://b:2?token=[REDACTED]'\n"
+        );
+    }
+}
