@@ -418,3 +418,53 @@ fn ready_tells_since_when() {
         "{ready}"
     );
 }
+
+/// Each request is sent for a database that exists and for one that does not.
+#[test]
+fn no_route_tells_a_user_without_rights_whether_a_database_exists() {
+    let sandbox = Sandbox::new().with("auth", "enabled", "true");
+    let node = sandbox.start();
+    node.client()
+        .run("CREATE USER root WITH PASSWORD 'x' WITH ALL PRIVILEGES");
+    let setup = "q=CREATE+DATABASE+secret;CREATE+DATABASE+mine;CREATE+USER+guest+WITH+PASSWORD+'x';\
+                 GRANT+ALL+ON+mine+TO+guest";
+    let created = post(&node, &format!("/query?u=root&p=x&{setup}"), "").text();
+    assert!(!created.contains("error"), "{created}");
+    let manual = std::fs::read_to_string(process_tests::beside("../docs/http.md")).expect("routes");
+    let mut requests = Vec::new();
+    for path in manual.lines().filter_map(|line| line.strip_prefix("## ")) {
+        // These differ from one moment to the next.
+        if !["/metrics", "/ready"].contains(&path) {
+            let path = path.replace("{id}", "NAME%2Fautogen");
+            let target = format!("{path}?db=NAME&database=NAME&bucket=NAME&name=NAME");
+            requests.extend(["GET", "POST", "PATCH", "DELETE"].map(|verb| (verb, target.clone())));
+        }
+    }
+    assert!(requests.len() > 100);
+    requests.push(("GET", "/api/v2/buckets?after=NAME/autogen".to_string()));
+    for statement in [
+        "SHOW DATABASES",
+        "SELECT v FROM mine..m",
+        "SELECT v FROM NAME..m",
+        "SELECT v INTO NAME..m FROM mine..m",
+        "SHOW MEASUREMENTS ON NAME",
+        "SHOW MEASUREMENTS ON *.*",
+        "SHOW TAG KEYS ON mine FROM NAME..m",
+        "SHOW RETENTION POLICIES ON NAME",
+        "DELETE FROM m",
+        "DROP CONTINUOUS QUERY c ON NAME",
+    ] {
+        let text = process_tests::client::encode(statement);
+        requests.extend(["mine", "NAME"].map(|db| ("POST", format!("/query?db={db}&q={text}"))));
+    }
+    for (method, target) in requests {
+        let [existing, missing] = ["secret", "absent"].map(|name| {
+            let target = format!("{}&u=guest&p=x", target.replace("NAME", name));
+            let body = format!(r#"{{"name": "{name}/autogen"}}"#);
+            let reply = node.client().send(method, &target, &[], body);
+            let reply = reply.expect("an answer");
+            (reply.status, reply.text().replace(name, "NAME"))
+        });
+        assert_eq!(existing, missing, "{method} {target}");
+    }
+}

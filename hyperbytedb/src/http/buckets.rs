@@ -90,7 +90,10 @@ pub async fn handle_all(
         )));
     }
     let options = wanted.options()?;
-    let statement = if engine.with_schema(|schema| schema.database(&database).is_ok()) {
+    // A refusal quotes the statement, which must not reveal a database that the user may not see.
+    let exists = request.identity.sees(&database)
+        && engine.with_schema(|schema| schema.database(&database).is_ok());
+    let statement = if exists {
         Statement::CreateRetentionPolicy(CreateRetentionPolicy {
             name: policy.clone(),
             database: database.clone(),

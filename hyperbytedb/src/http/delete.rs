@@ -39,7 +39,7 @@ struct What {
 /// Deletes points. A bucket with a policy selects that policy; one without selects all policies, like `DELETE`.
 ///
 /// # Errors
-/// When a check fails, in the order of InfluxDB 1.12 and with its messages: bucket, body, times, predicate.
+/// When a check fails, with the messages of InfluxDB 1.12, in this order: privileges, bucket, body, times, predicate.
 pub async fn handle(
     service: &QueryService,
     request: &mut Received,
@@ -83,8 +83,9 @@ pub fn check(
         HttpError::Bucket(text) => HttpError::DeleteTarget(format!("bucket: {text}")),
         other => other,
     })?;
-    check_target(&target, engine)?;
+    // First, so that users without the privilege cannot find out whether a database or policy exists.
     may_write(identity, &target.database)?;
+    check_target(&target, engine)?;
     Ok(target)
 }
 
