@@ -109,9 +109,7 @@ fn lose_a_disk(service: &BucketService) {
     );
 
     node.kill();
-    for directory in ["data", "wal", "meta"] {
-        fs::remove_dir_all(place.path().join(directory)).unwrap();
-    }
+    wipe(&place);
     let config = place.write_config().display().to_string();
     let mut recover = place.command(&["recover", "--from", "s3", "--config", &config]);
     let recovered = recover.output().unwrap();
@@ -123,6 +121,83 @@ fn lose_a_disk(service: &BucketService) {
     node.client()
         .write("d", "m,h=later v=1 1700000000000000001");
     settle(&place, &node, service);
+}
+
+/// Runs a command with the node's configuration, and returns its success and its output.
+fn run_offline(sandbox: &Sandbox, arguments: &[&str]) -> (bool, String) {
+    let mut command = sandbox.command(arguments);
+    let output = command.arg("--config").arg(sandbox.write_config()).output();
+    let output = output.unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    (output.status.success(), text)
+}
+
+fn wipe(sandbox: &Sandbox) {
+    for directory in ["data", "wal", "meta"] {
+        fs::remove_dir_all(sandbox.path().join(directory)).unwrap();
+    }
+}
+
+fn assert_bucket_is_refused(sandbox: &Sandbox) {
+    let output = sandbox.run_to_end().output;
+    assert!(output.contains("another database"), "{output}");
+}
+
+#[test]
+fn a_restored_backup_replaces_the_bucket_of_its_node_and_no_other() {
+    let Some(service) = BucketService::moto() else {
+        return;
+    };
+    let place = sandbox(&service);
+    let node = place.start();
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", "m,h=early v=1 1");
+    let backups = place.path().join("backups").display().to_string();
+    tools::run(&mut place.command(&["backup", "--to", &backups, "--url", node.url()]));
+    let backed_up = answers(&node);
+    node.stop();
+    let restore = ["restore", "--from", &backups, "--force"];
+
+    // In the second round, the bucket's owner is not the catalog that the backup was taken from.
+    for _round in 0..2 {
+        let node = place.start();
+        node.client().write("d", "m,h=late v=2 1700000000000000000");
+        settle(&place, &node, &service);
+        node.stop();
+        for _attempt in 0..2 {
+            let (is_restored, output) = run_offline(&place, &restore);
+            assert!(is_restored, "{output}");
+        }
+        assert_bucket_is_refused(&sandbox(&service));
+        let node = place.start();
+        assert_eq!(answers(&node), backed_up);
+        settle(&place, &node, &service);
+    }
+
+    // Another machine has neither the owner's catalog nor a backup of it.
+    let stranger = sandbox(&service);
+    for (arguments, cause) in [
+        (&restore[..], "another database"),
+        (&restore[..3], "--force"),
+    ] {
+        let (is_restored, output) = run_offline(&stranger, arguments);
+        assert!(!is_restored && output.contains(cause), "{output}");
+    }
+
+    wipe(&place);
+    let (is_recovered, output) = run_offline(&place, &["recover", "--from", "s3"]);
+    assert!(is_recovered, "{output}");
+    assert_bucket_is_refused(&stranger);
+    let node = place.start();
+    assert_eq!(answers(&node), backed_up);
+
+    // After the loss of the disk, the backup itself shows whose bucket this is.
+    tools::run(&mut place.command(&["backup", "--to", "new", "--url", node.url()]));
+    node.stop();
+    wipe(&place);
+    let (is_restored, output) = run_offline(&place, &["restore", "--from", "new", "--force"]);
+    assert!(is_restored, "{output}");
+    assert_eq!(answers(&place.start()), backed_up);
 }
 
 /// With more data than the disk may hold, the oldest points are only in the bucket. Both executors must find them.

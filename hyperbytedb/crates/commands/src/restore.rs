@@ -23,7 +23,7 @@ use super::progress::Progress;
 use super::store::Store;
 use node::config::Config;
 use node::export::{Asked, write_lines};
-use node::mirror;
+use node::mirror::{self, MirrorError, MirrorSettings, Predecessors};
 
 /// The subdirectory of the data directory that holds the files of a backup until all have arrived.
 const COMING: &str = ".restoring";
@@ -42,7 +42,7 @@ pub struct Restore {
     /// Name of the backup, as printed by `backup list` (default: the newest)
     #[arg(long)]
     manifest: Option<String>,
-    /// Delete everything in the node's directories first
+    /// Delete everything in the node's directories first, and let the backup replace the contents of its bucket
     #[arg(long)]
     force: bool,
     /// Restore only this database, to the node at `--url`.
@@ -162,9 +162,13 @@ fn chosen(
 fn restore_node(restore: &Restore, config: &Config) -> Result<(), Failed> {
     let store = Store::open_with(&restore.from, config)?;
     let (name, manifest) = chosen(restore, &store, |one| one.database.is_none())?;
-    let config = config.engine();
+    let (bucket, config) = (config.mirror(), config.engine());
     let _no_node_runs = DirectoryLock::take(&config)?;
     check_room(&config, restore.force)?;
+    let predecessors = match &bucket {
+        Some(bucket) => check_bucket(bucket, &config, &manifest, restore.force)?,
+        None => None,
+    };
     // Nothing of the node is removed before the whole backup has arrived undamaged.
     let coming = config.data_dir.join(COMING);
     if coming.exists() {
@@ -179,9 +183,45 @@ fn restore_node(restore: &Restore, config: &Config) -> Result<(), Failed> {
     }
     fs::remove_dir(coming)?;
     backup::restore(&config, &manifest)?;
+    if let Some(predecessors) = predecessors {
+        predecessors.write(&config.meta_dir)?;
+        print("when the node starts, the restored state replaces the contents of its bucket\n");
+    }
     let files = count(manifest.files().count() as u64, "file");
     print(&format!("{name}: {files}; start the node\n"));
     Ok(())
+}
+
+/// Checks that the restored node will be able to use its bucket. With `force`, returns the databases whose bucket it
+/// may take over: the one that it replaces, and the one that the backup was taken from.
+fn check_bucket(
+    bucket: &MirrorSettings,
+    config: &EngineConfig,
+    manifest: &Manifest,
+    force: bool,
+) -> Result<Option<Predecessors>, Failed> {
+    let mut predecessors = Predecessors::default();
+    if force {
+        predecessors = Predecessors::read(&config.meta_dir)?;
+        predecessors.add(manifest.db_id);
+        if let Some(replaced) = backup::catalog_id(config, TempDir::new()?.path()) {
+            predecessors.add(replaced);
+        }
+    }
+    match tokio::runtime::Runtime::new()?.block_on(predecessors.check(bucket)) {
+        Ok(()) => {}
+        Err(MirrorError::Taken { place }) if !force => {
+            let advice =
+                "set another storage.s3.prefix, or use --force to replace them with the backup";
+            return Err(format!("{place} holds the files of a node: {advice}").into());
+        }
+        Err(error) if error.is_final() => return Err(error.into()),
+        // A restore must be possible while the bucket is down.
+        Err(error) => warn(&format!(
+            "the node will check its bucket when it starts: {error}"
+        )),
+    }
+    Ok(force.then_some(predecessors))
 }
 
 /// Copies the files of a backup into a directory.

@@ -186,6 +186,7 @@ impl Config {
             delete_after: check::duration(&keys.delete_after).unwrap_or_default(),
             upload_after: check::duration(&keys.upload_after).unwrap_or_default(),
             cache_bytes_max: keys.cache_max_mb << 20,
+            meta_dir: self.storage.meta_dir.clone().into(),
         })
     }
 

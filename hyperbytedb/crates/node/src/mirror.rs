@@ -7,12 +7,14 @@
 //! from the bucket.
 
 mod contents;
+mod owner;
 mod recover;
 mod remote;
 mod worker;
 
 use std::fmt;
 use std::io::{Read, Write};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use bucket::{Bucket, BucketError, BucketSettings};
@@ -22,6 +24,7 @@ use flate2::write::GzEncoder;
 use storage::StorageError;
 use storage::backup::Manifest;
 
+pub use owner::Predecessors;
 pub use recover::{Found, Recovered, find};
 pub use remote::{BYTES_READ, BucketFiles};
 pub use worker::{BYTES_SENT, BYTES_WAITING, FAILURES, FILES_WAITING, Mirror, MirrorStatus};
@@ -29,8 +32,6 @@ pub use worker::{BYTES_SENT, BYTES_WAITING, FAILURES, FILES_WAITING, Mirror, Mir
 /// Prefix of the data files, whose keys follow their paths in the data directory.
 const FILES: &str = "data/";
 const MANIFEST: &str = "manifest.json.gz";
-/// Holds the id of the database that owns the files, so that two databases cannot delete each other's.
-const OWNER: &str = "owner";
 
 /// The number of concurrent transfers.
 const TRANSFERS: usize = 8;
@@ -46,6 +47,8 @@ pub struct MirrorSettings {
     pub upload_after: Duration,
     /// The limit for local copies of files that are in the bucket.
     pub cache_bytes_max: u64,
+    /// The node's meta directory, in which a restore records its [`Predecessors`].
+    pub meta_dir: PathBuf,
 }
 
 /// The reason why the bucket is incomplete, or why no node can be restored from it.
@@ -56,8 +59,10 @@ pub enum MirrorError {
     #[error("{0}")]
     Storage(#[from] StorageError),
     #[error(
-        "{place} holds the files of another database: set another storage.s3.prefix, or make this node of \
-         them by `hyperbytedb recover --from s3`"
+        "{place} holds the files of another database: set another storage.s3.prefix to keep both. Otherwise, \
+         `hyperbytedb recover --from s3 --force` replaces this node's data with the bucket's, and deleting the \
+         object {place}{} lets this node's data replace the bucket's",
+        owner::OWNER
     )]
     Taken { place: String },
     #[error("{place}: there is no manifest: nothing was ever brought there as a whole")]

@@ -6,7 +6,7 @@ mod restore;
 
 pub use crate::files::Summed;
 pub use recover::{Recovered, recover};
-pub use restore::{restore, restore_from};
+pub use restore::{catalog_id, restore, restore_from};
 
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;

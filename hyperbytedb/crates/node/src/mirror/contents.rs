@@ -9,14 +9,36 @@ use storage::{FileEntry, TableName};
 /// The data files in a bucket, by path.
 #[derive(Debug, Default)]
 pub struct Contents {
-    /// Complete files with their lengths.
-    files: HashMap<String, u64>,
+    /// Complete files.
+    files: HashMap<String, Fingerprint>,
     /// Files whose upload started but was not confirmed, so they may exist.
     begun: HashSet<String>,
     /// The time ranges covered by the files of each measurement, in nanoseconds, both ends inclusive.
     spans: HashMap<TableName, Vec<(i64, i64)>>,
     /// Files that are no longer needed, and since when.
     unneeded: Vec<(Instant, String)>,
+}
+
+/// Tells files with the same path apart, which a node has after it was restored from the backup of another one.
+#[derive(Debug, Clone)]
+struct Fingerprint {
+    bytes: u64,
+    /// Empty for files of earlier versions.
+    crc32c: Vec<u32>,
+}
+
+impl Fingerprint {
+    fn new(file: &FileEntry) -> Self {
+        Self {
+            bytes: file.bytes,
+            crc32c: file.crc32c.clone(),
+        }
+    }
+
+    fn matches(&self, file: &FileEntry) -> bool {
+        let is_comparable = !self.crc32c.is_empty() && !file.crc32c.is_empty();
+        self.bytes == file.bytes && (!is_comparable || self.crc32c == file.crc32c)
+    }
 }
 
 impl Contents {
@@ -28,18 +50,18 @@ impl Contents {
         now: Instant,
     ) -> Self {
         let files = manifest.into_iter().flat_map(Manifest::files);
-        let named: HashMap<&str, u64> =
-            files.map(|file| (file.path.as_str(), file.bytes)).collect();
+        let named: HashMap<&str, &FileEntry> =
+            files.map(|file| (file.path.as_str(), file)).collect();
         let mut contents = Self {
             spans: manifest.map(spans).unwrap_or_default(),
             ..Self::default()
         };
         for (path, bytes) in listed {
-            match named.get(path.as_str()) == Some(&bytes) {
-                true => {
-                    contents.files.insert(path, bytes);
+            match named.get(path.as_str()) {
+                Some(file) if file.bytes == bytes => {
+                    contents.files.insert(path, Fingerprint::new(file));
                 }
-                false => contents.unneeded.push((now, path)),
+                _ => contents.unneeded.push((now, path)),
             }
         }
         contents
@@ -70,7 +92,12 @@ impl Contents {
     pub fn missing(&self, manifest: &Manifest) -> Vec<FileEntry> {
         let files = manifest.files();
         files
-            .filter(|file| self.files.get(&file.path) != Some(&file.bytes))
+            .filter(|file| {
+                !self
+                    .files
+                    .get(&file.path)
+                    .is_some_and(|there| there.matches(file))
+            })
             .cloned()
             .collect()
     }
@@ -83,7 +110,7 @@ impl Contents {
     /// Records that a file was uploaded.
     pub fn add(&mut self, file: &FileEntry) {
         self.begun.remove(&file.path);
-        self.files.insert(file.path.clone(), file.bytes);
+        self.files.insert(file.path.clone(), Fingerprint::new(file));
     }
 
     /// Records that the manifest was uploaded. Files that it does not list are no longer needed.
@@ -204,6 +231,19 @@ mod tests {
         let merged = at("merged", 5);
         assert_eq!(contents.wanted(&merged, 0).files().count(), 1);
         assert_eq!(contents.wanted(&at("next", 11), 0).files().count(), 0);
+    }
+
+    #[test]
+    fn a_file_with_the_same_path_and_length_but_other_checksums_is_missing() {
+        let with_checksum = |checksum| {
+            let mut manifest = manifest(&[("a", 1)]);
+            manifest.tables[0].files[0].crc32c = vec![checksum];
+            manifest
+        };
+        let listed = [("a".to_string(), 1)].into_iter();
+        let contents = Contents::found(listed, Some(&with_checksum(1)), Instant::now());
+        assert_eq!(paths(&contents.missing(&with_checksum(1))), [""; 0]);
+        assert_eq!(paths(&contents.missing(&with_checksum(2))), ["a"]);
     }
 
     const HOUR: Duration = Duration::from_secs(3600);

@@ -6,7 +6,8 @@ use bucket::Bucket;
 use storage::backup::{Manifest, restore_from};
 use storage::{EngineConfig, FileEntry, StorageError};
 
-use super::{BucketFiles, FILES, MirrorError, MirrorSettings, OWNER, key_of, read_manifest};
+use super::owner::{Predecessors, read_owner};
+use super::{BucketFiles, FILES, MirrorError, MirrorSettings, key_of, read_manifest};
 
 /// A summary of the restored node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,8 +63,8 @@ impl Found {
         files_in(&self.bucket).await
     }
 
-    /// Creates the catalog of an empty node, whose files stay in the bucket until they are read. From then on, the
-    /// bucket belongs to this node.
+    /// Creates the catalog of an empty node, whose files stay in the bucket until they are read. The node takes
+    /// the bucket over at its next start.
     ///
     /// # Errors
     /// When a file is missing, or a directory cannot be written.
@@ -87,18 +88,18 @@ impl Found {
             bytes: manifest.files().map(|file| file.bytes).sum(),
             taken_ns: manifest.taken_ns,
         };
+        let predecessors = Predecessors(read_owner(&bucket).await?.into_iter().collect());
         let remote = BucketFiles::open(settings).await?;
         let config = config.clone();
         let made = tokio::task::spawn_blocking(move || {
             let directory = &config.data_dir;
             std::fs::create_dir_all(directory)
                 .map_err(|error| StorageError::io("cannot make directory", directory, error))?;
-            restore_from(&config, &manifest, Some(remote))
+            restore_from(&config, &manifest, Some(remote))?;
+            predecessors.write(&config.meta_dir)
         });
         made.await
             .map_err(|_| MirrorError::Stopped("making the catalog failed"))??;
-        // The new node claims the bucket at its next start.
-        bucket.delete(OWNER).await?;
         Ok(recovered)
     }
 }

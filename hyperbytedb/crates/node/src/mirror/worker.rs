@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hasher};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -14,7 +15,7 @@ use tokio::task::JoinSet;
 
 use super::contents::Contents;
 use super::{
-    FILES, MANIFEST, MirrorError, MirrorSettings, OWNER, TRANSFERS, key_of, pack, read_manifest,
+    FILES, MANIFEST, MirrorError, MirrorSettings, TRANSFERS, key_of, owner, pack, read_manifest,
 };
 use crate::worker::Worker;
 
@@ -68,6 +69,7 @@ impl MirrorStatus {
 pub struct Mirror {
     engine: Arc<Engine>,
     bucket: Bucket,
+    meta_dir: PathBuf,
     delete_after: Duration,
     /// The minimum age of a file's last point, in nanoseconds.
     upload_after: i64,
@@ -104,6 +106,7 @@ impl Mirror {
         let mirror = Self {
             engine,
             bucket: Bucket::open(&settings.bucket).await?,
+            meta_dir: settings.meta_dir.clone(),
             delete_after: settings.delete_after,
             upload_after: i64::try_from(settings.upload_after.as_nanos()).unwrap_or(i64::MAX),
             cache_bytes_max: settings.cache_bytes_max,
@@ -113,7 +116,7 @@ impl Mirror {
             looked: Duration::ZERO,
         };
         // The bucket is listed later, because a list of a million objects takes minutes.
-        match tokio::time::timeout(START, mirror.own()).await {
+        match tokio::time::timeout(START, mirror.claim()).await {
             Ok(Err(error)) if error.is_final() => return Err(error),
             Ok(Err(error)) => status.set(Some(error.to_string())),
             Err(_) => status.set(Some(format!("{} is slow", mirror.bucket.place("")))),
@@ -122,20 +125,13 @@ impl Mirror {
         Ok((mirror, status))
     }
 
-    /// Claims the bucket if it has no owner; fails if it belongs to another database.
-    async fn own(&self) -> Result<(), MirrorError> {
-        let own = format!("{:016x}", self.engine.identity().db_id).into_bytes();
-        match self.bucket.get(OWNER).await? {
-            None => Ok(self.bucket.put(OWNER, own).await?),
-            Some(owner) if owner == own => Ok(()),
-            Some(_) => Err(MirrorError::Taken {
-                place: self.bucket.place(""),
-            }),
-        }
+    async fn claim(&self) -> Result<(), MirrorError> {
+        let db_id = self.engine.identity().db_id;
+        owner::claim(&self.bucket, db_id, &self.meta_dir).await
     }
 
     async fn look(&mut self) -> Result<(), MirrorError> {
-        self.own().await?;
+        self.claim().await?;
         let manifest = read_manifest(&self.bucket).await?;
         let listed = self.bucket.list(FILES).await?;
         let paths = listed.into_iter().filter_map(|object| {
@@ -176,7 +172,7 @@ impl Mirror {
         send_files(&self.bucket, &backup, manifest, contents).await?;
         if self.told != Some(digest) {
             // Another node may have been restored from these files in the meantime.
-            self.own().await?;
+            self.claim().await?;
             let packed = pack(manifest).map_err(|error| MirrorError::Damaged {
                 place: MANIFEST.to_string(),
                 message: error.to_string(),

@@ -1,5 +1,6 @@
 //! Writes a new catalog.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::thread::ScopedJoinHandle;
 
@@ -28,6 +29,14 @@ fn last_id(manifest: &Manifest) -> u64 {
     let ids = files.flat_map(|file| [file.id, id_in(&file.path).unwrap_or(0)]);
     let now = u64::try_from(SystemClock.now_ns() / 1_000_000).unwrap_or(0);
     ids.fold(now, u64::max)
+}
+
+/// The id of the catalog that a restore would replace, unless it is missing or damaged. The catalog is not changed.
+/// `scratch` is an empty directory for temporary files.
+#[must_use]
+pub fn catalog_id(config: &EngineConfig, scratch: &Path) -> Option<u64> {
+    let catalog = Catalog::open_beside(&config.meta_dir, scratch).ok()?;
+    Some(catalog.identity().ok()??.db_id)
 }
 
 /// Writes the catalog of an engine whose data directory already contains the files of a manifest. The series are read
