@@ -175,6 +175,12 @@ impl Parameters {
             .find(|(key, value)| key == name && !value.is_empty())
             .map(|(_, value)| value.as_str())
     }
+
+    /// All values of a parameter, including empty ones in the URL.
+    pub fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+        let pairs = self.0.iter().filter(move |(key, _)| key == name);
+        pairs.map(|(_, value)| value.as_str())
+    }
 }
 
 fn boundary_of(content_type: &str) -> Option<&str> {
