@@ -71,6 +71,7 @@ USER 1500:1500
 # InfluxDB's names of these directories: who has set them for its image moves ours with them, and our own
 # names win over both.
 ENV HYPERBYTEDB__SERVER__BIND_ADDRESS=0.0.0.0 \
+    INFLUXDB_CONFIG_PATH=/etc/influxdb/influxdb.conf \
     INFLUXDB_DATA_DIR=/var/lib/hyperbytedb/files \
     INFLUXDB_DATA_WAL_DIR=/var/lib/hyperbytedb/wal \
     INFLUXDB_META_DIR=/var/lib/hyperbytedb/meta
