@@ -1,8 +1,8 @@
-//! Starts a node with the variables of InfluxDB's container image.
+//! Starts a node with the variables and the configuration file of InfluxDB's container image.
 
 use std::fs;
 
-use process_tests::Sandbox;
+use process_tests::{Sandbox, tools};
 
 /// A node with these environment variables.
 fn with_variables(variables: &[&str]) -> Sandbox {
@@ -48,6 +48,101 @@ fn variables_of_influxdbs_image_make_a_database_and_users_once() {
     assert!(!shown.text().contains("[\"d\"]"), "{}", shown.text());
 }
 
+/// A node with an `influxdb.conf` and these variables.
+fn with_file(text: &str, variables: &[&str]) -> Sandbox {
+    let sandbox = with_variables(&[&["INFLUXDB_CONFIG_PATH=influxdb.conf"], variables].concat());
+    fs::write(sandbox.path().join("influxdb.conf"), text).expect("a file");
+    sandbox
+}
+
+const AUTH: &str = "[http]\nauth-enabled = true\n";
+
+#[test]
+fn authentication_in_influxdb_conf_is_obeyed_and_its_secrets_are_not_logged() {
+    let text = "[meta]\ndir = '/nowhere'\n[HTTP]\nAuth-Enabled = true\nshared_secret = 'hunter2'\n\
+                [http.headers]\nX-Key = 'hunter2'\n";
+    let admin = ["INFLUXDB_ADMIN_USER=root", "INFLUXDB_ADMIN_PASSWORD=x"];
+    let sandbox = with_file(text, &admin);
+    let node = sandbox.start();
+    let status = |target: &str| node.client().get(target).status;
+    assert_eq!(status("/query?q=SHOW+DATABASES"), 401);
+    assert_eq!(status("/query?q=SHOW+DATABASES&u=root&p=x"), 200);
+    let log = sandbox.log();
+    assert!(log.contains("shared_secret"), "{log}");
+    assert!(!log.contains("hunter2"), "{log}");
+}
+
+#[test]
+fn influxdb_variables_override_single_keys_of_influxdb_conf() {
+    let text =
+        "[http]\nauth-enabled = true\nshared-secret = 'jwt'\nhttps-certificate = 'both.pem'\n";
+    let variables = [
+        "INFLUXDB_HTTP_AUTH_ENABLED=false",
+        "INFLUXDB_HTTP_HTTPS_ENABLED=true",
+    ];
+    let sandbox = with_file(text, &variables);
+    let shown = tools::run(&mut sandbox.command(&["config", "show", "--changed"]));
+    let lines: Vec<&str> = shown.lines().filter(|line| line.contains('=')).collect();
+    for line in [
+        r#"jwt_secret = "jwt""#,
+        "tls_enabled = true",
+        r#"tls_cert_path = "both.pem""#,
+        r#"tls_key_path = "both.pem""#,
+    ] {
+        assert!(lines.contains(&line), "{line} is not in {shown}");
+    }
+    assert_eq!(lines.len(), 4, "{shown}");
+}
+
+#[test]
+fn restrictions_that_cannot_be_obeyed_stop_the_start() {
+    let https = "[http]\nhttps-enabled = true\nhttps-certificate = 'both.pem'\n";
+    let cases: [(&str, &[&str], &str); 12] = [
+        ("", &["INFLUXDB_CONFIG_PATH=missing.conf"], "missing.conf"),
+        ("[http]\nauth-enabled = tru", &[], "line 2"),
+        ("[http]\nauth-enabled = 'yes'", &[], "auth.enabled"),
+        ("[http]\nenabled = false", &[], "cannot be turned off"),
+        (AUTH, &["HYPERBYTEDB__AUTH__ENABLED=false"], "auth-enabled"),
+        (AUTH, &["INFLUXDB_HTTP_PING_AUTH_ENABLED=1"], "ping-auth"),
+        (https, &[], "both.pem"),
+        (https, &["INFLUXDB_TLS_MIN_VERSION=tls1.3"], "min-version"),
+        (https, &["HYPERBYTEDB__SERVER__TLS_ENABLED=false"], "https-"),
+        (
+            "",
+            &["DOCKER_INFLUXDB_INIT_PASSWORD=hunter2"],
+            "INIT_PASSWORD",
+        ),
+        ("", &["INFLUXD_TLS_CERT=cert.pem"], "INFLUXD_TLS_CERT"),
+        ("", &["INFLUXDB3_ADMIN_TOKEN_FILE=token"], "INFLUXDB3_"),
+    ];
+    for (text, variables, cause) in cases {
+        let ended = with_file(text, variables).run_to_end();
+        let output = &ended.output;
+        assert!(!ended.status.success(), "{output}");
+        assert!(output.contains(cause), "{cause} is not in {output}");
+        assert!(!output.contains("hunter2"), "{output}");
+    }
+}
+
+/// Our image listens on all addresses, and names the file that InfluxDB's image reads.
+#[test]
+fn the_image_does_not_widen_the_address_of_influxdb() {
+    let dockerfile = fs::read_to_string(process_tests::beside("../Dockerfile")).expect("a file");
+    let image = [
+        "INFLUXDB_CONFIG_PATH=/etc/influxdb/influxdb.conf",
+        "HYPERBYTEDB__SERVER__BIND_ADDRESS=0.0.0.0",
+    ];
+    assert!(image.iter().all(|variable| dockerfile.contains(variable)));
+    let is_valid = |address: &str| {
+        let address = format!("INFLUXDB_HTTP_BIND_ADDRESS={address}");
+        let sandbox = with_file("", &[image[1], &address]);
+        let output = sandbox.command(&["config", "show"]).output();
+        output.expect("it runs").status.success()
+    };
+    assert!(is_valid(":8086"));
+    assert!(!is_valid("127.0.0.1:8086"));
+}
+
 #[test]
 fn a_directory_of_influxdb_is_left_as_it_is() {
     let sandbox = Sandbox::new();
@@ -57,7 +152,7 @@ fn a_directory_of_influxdb_is_left_as_it_is() {
     let ended = sandbox.run_to_end();
     assert!(!ended.status.success());
     assert!(
-        ended.output.contains("hyperbytedb import"),
+        ended.output.contains("hyperbytedb migrate run --from"),
         "{}",
         ended.output
     );

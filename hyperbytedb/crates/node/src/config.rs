@@ -1,8 +1,9 @@
-//! The configuration. Later sources override earlier ones: built-in defaults, InfluxDB's own variables, a TOML file,
-//! the environment (`HYPERBYTEDB__SECTION__KEY`). All errors are reported at once.
+//! The configuration. Later sources override earlier ones: built-in defaults, InfluxDB's file and variables, a TOML
+//! file, the environment (`HYPERBYTEDB__SECTION__KEY`). All errors are reported at once.
 
 mod check;
 pub mod convert;
+mod influxdb;
 mod keys;
 mod later;
 mod limits;
@@ -21,6 +22,7 @@ use points::line_protocol::Precision;
 use proto::config::Toml;
 use storage::{CompactionConfig, EngineConfig, FeedConfig, FileLayout, RetentionConfig, Sync};
 
+use self::influxdb::InfluxDbSettings;
 use crate::auth::AuthSettings;
 use crate::auth::Exposed;
 use crate::continuous;
@@ -71,8 +73,8 @@ pub fn load(file: Option<&Path>) -> Result<Config, ConfigError> {
 /// # Errors
 /// Like [`load`].
 pub fn load_with_notes(file: Option<&Path>) -> Result<(Config, Vec<String>), ConfigError> {
-    let of_influxdb = variables::of_environment();
-    let mut given = Figment::from(Serialized::defaults(&of_influxdb.ours));
+    let influxdb = InfluxDbSettings::load().map_err(|error| ConfigError(vec![error]))?;
+    let mut given = Figment::from(Serialized::defaults(&influxdb.converted.ours));
     if let Some(file) = file {
         if !file.is_file() {
             let message = format!(
@@ -90,17 +92,10 @@ pub fn load_with_notes(file: Option<&Path>) -> Result<(Config, Vec<String>), Con
         return Err(ConfigError(mistakes));
     }
     let mut notes = check::without_effect(&given);
-    notes.extend(of_influxdb.unmatched);
     let config = typed::typed(&given).map_err(ConfigError)?;
+    notes.extend(influxdb.notes(&config));
     check::values(&config, &mut mistakes);
-    let of_server = of_influxdb.ours.get("server");
-    if config.cluster.enabled && of_server.is_some_and(|keys| keys.get("tls_enabled").is_some()) {
-        mistakes.push(
-            "INFLUXDB_HTTP_HTTPS_ENABLED: the replicator does not read it; set server.tls_enabled for \
-             both"
-                .to_string(),
-        );
-    }
+    mistakes.extend(influxdb.unmet_restrictions(&config));
     if mistakes.is_empty() {
         Ok((config, notes))
     } else {

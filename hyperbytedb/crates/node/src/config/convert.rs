@@ -2,6 +2,7 @@
 
 mod rules;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use proto::config::mistake_in;
@@ -50,7 +51,7 @@ impl Converted {
 /// When it is no TOML.
 pub fn convert(text: &str) -> Result<Converted, String> {
     let table = text.parse().map_err(|error| mistake_in(text, &error))?;
-    let mut converted = convert_table(&table);
+    let mut converted = convert_layers(&[&table]);
     listen_as_influxdb(&mut converted);
     Ok(converted)
 }
@@ -106,10 +107,15 @@ pub fn key_of_variable(variable: &str) -> Option<(&'static str, &str)> {
     rules.find_map(|(section, _, _)| Some((*section, in_section(section)?)))
 }
 
-/// Makes a configuration of the keys of InfluxDB's.
-pub fn convert_table(given: &Table) -> Converted {
+/// The keys of several tables of InfluxDB's settings, each with its section. Later tables override earlier ones.
+pub(super) fn flat_layers(layers: &[&Table]) -> BTreeMap<String, Value> {
+    layers.iter().flat_map(|layer| flat("", layer)).collect()
+}
+
+/// Converts tables of InfluxDB's settings, of which later ones override earlier ones.
+pub(super) fn convert_layers(layers: &[&Table]) -> Converted {
     let (mut ours, mut converted) = (Table::new(), Converted::default());
-    for (key, value) in flat("", given) {
+    for (key, value) in flat_layers(layers) {
         let section = key.split('.').next().unwrap_or_default();
         if SERVICES.contains(&section) {
             if key == format!("{section}.enabled") && value.as_bool() == Some(true) {
@@ -130,15 +136,21 @@ pub fn convert_table(given: &Table) -> Converted {
             }
             Some(Idle(reason)) => converted.idle.push(format!("{key}: {reason}")),
             Some(Unless(harmless)) if told == *harmless => {}
+            // Headers and misspelt keys may hold secrets, so their values are left out.
+            Some(Unless(_)) if key.starts_with("http.headers.") => {
+                converted.unmatched.push(format!("{key}: not supported"));
+            }
             Some(Unless(_)) => converted
                 .unmatched
                 .push(format!("{key} = {told}: not supported")),
             None => converted
                 .unmatched
-                .push(format!("{key} = {told}: InfluxDB has no such key")),
+                .push(format!("{key}: InfluxDB has no such key")),
         }
     }
-    converted.unmatched.extend(further(given));
+    converted
+        .unmatched
+        .extend(layers.iter().flat_map(|layer| further(layer)));
     leave_out_certificates(&mut ours);
     hold_a_body(&mut ours);
     converted.ours = ours;
@@ -220,18 +232,23 @@ pub fn put(ours: &mut Table, key: &str, value: impl Into<Value>) {
     }
 }
 
-/// A value as our key has it: variables are texts. Words for yes and no are those of Go.
+/// Parses a boolean as Go does.
+pub(super) fn parse_bool(text: &str) -> Option<bool> {
+    match text {
+        "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
+        "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
+        _ => None,
+    }
+}
+
+/// A value as our key has it: variables are texts.
 fn typed(key: &str, value: &Value) -> Value {
     let (section, name) = key.rsplit_once('.').unwrap_or(("", key));
     let defaults = Table::try_from(Config::default()).unwrap_or_default();
     let default = defaults.get(section).and_then(|keys| keys.get(name));
     let text = value.as_str().unwrap_or_default();
     let typed = match default {
-        Some(Value::Boolean(_)) => match text {
-            "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true.into()),
-            "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false.into()),
-            _ => None,
-        },
+        Some(Value::Boolean(_)) => parse_bool(text).map(Value::from),
         Some(Value::Integer(_)) => text.parse::<i64>().ok().map(Value::from),
         _ => None,
     };
@@ -536,7 +553,7 @@ mod tests {
         };
         assert!(series.starts_with("coordinator.max-select-series = 7"));
         assert!(graphite.starts_with("graphite.enabled"));
-        assert!(unknown.starts_with("http.bnid-address = x: InfluxDB has no such key"));
+        assert!(unknown.starts_with("http.bnid-address: InfluxDB has no such key"));
         assert!(
             converted
                 .idle

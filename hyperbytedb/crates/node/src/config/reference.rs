@@ -46,7 +46,8 @@ const HEAD: &str = "\
 Settings come from four sources. Later ones take precedence:
 
 1. the built-in defaults
-2. InfluxDB's own environment variables (`INFLUXDB_HTTP_AUTH_ENABLED=true`)
+2. [InfluxDB's settings](install.md#in-place-of-influxdb): the file in `INFLUXDB_CONFIG_PATH`, then its variables
+   (`INFLUXDB_HTTP_AUTH_ENABLED=true`)
 3. the TOML file given with `--config`
 4. the environment variables listed on this page
 

@@ -1,9 +1,12 @@
 //! InfluxDB's own variables, `INFLUXDB_HTTP_AUTH_ENABLED=true` for instance, as configuration: a
 //! container that is started as theirs was behaves as theirs did.
 
+use std::collections::BTreeMap;
+
 use toml::Table;
 
-use super::convert::{Converted, convert_table, key_of_variable, put};
+use super::convert::{key_of_variable, put};
+use super::influxdb::FILE_VARIABLE;
 use crate::first_start::is_for_start;
 
 const PREFIX: &str = "INFLUXDB_";
@@ -14,60 +17,58 @@ const DIRECTORIES: [(&str, &str); 3] = [
     ("META_DIR", "storage.meta_dir"),
 ];
 
-/// Converts InfluxDB's variables in the environment of this process.
-pub fn of_environment() -> Converted {
-    // Only Unicode is usable as a value.
-    let variables = std::env::vars_os();
-    let variables = variables.filter_map(|(name, value)| {
-        let name = name.into_string().ok()?;
-        Some((name, value.into_string().ok()?))
-    });
-    of(variables)
+/// InfluxDB's variables, sorted by their meaning.
+#[derive(Default)]
+pub struct Variables {
+    /// As InfluxDB's file would have them.
+    pub keys: Table,
+    /// Our key of each directory, and its path.
+    pub directories: Vec<(&'static str, String)>,
+    /// A note for each variable that stands for no key.
+    pub unknown: Vec<String>,
 }
 
-fn of(variables: impl Iterator<Item = (String, String)>) -> Converted {
-    let (mut given, mut unknown) = (Table::new(), Vec::new());
-    let mut directories = Vec::new();
-    for (variable, value) in variables {
-        let Some(name) = variable.strip_prefix(PREFIX) else {
-            continue;
-        };
-        // Kubernetes makes these for a service of that name.
-        let is_of_service = name.starts_with("SERVICE_") || name.starts_with("PORT");
-        if is_for_start(name) || is_of_service || value.is_empty() {
-            continue;
-        }
-        if let Some((_, ours)) = DIRECTORIES.iter().find(|(theirs, _)| *theirs == name) {
-            directories.push((ours, value));
-            continue;
-        }
-        let Some((section, key)) = key_of_variable(name) else {
-            unknown.push(format!("{variable}: InfluxDB has no such variable"));
-            continue;
-        };
-        let section = match section {
-            "" => &mut given,
-            section => {
-                let held = given.entry(section).or_insert_with(|| Table::new().into());
-                let Some(held) = held.as_table_mut() else {
-                    continue;
-                };
-                held
+impl Variables {
+    pub fn parse(environment: &BTreeMap<String, String>) -> Self {
+        let mut parsed = Self::default();
+        for (variable, value) in environment {
+            let Some(name) = variable.strip_prefix(PREFIX) else {
+                continue;
+            };
+            // Kubernetes makes these for a service of that name.
+            let is_of_service = name.starts_with("SERVICE_") || name.starts_with("PORT");
+            if is_for_start(name) || is_of_service || variable == FILE_VARIABLE {
+                continue;
             }
-        };
-        section.insert(key.to_string(), value.into());
+            if let Some((_, ours)) = DIRECTORIES.iter().find(|(theirs, _)| *theirs == name) {
+                parsed.directories.push((ours, value.clone()));
+                continue;
+            }
+            match key_of_variable(name) {
+                Some(("", key)) => {
+                    parsed.keys.insert(key.to_string(), value.as_str().into());
+                }
+                Some((section, key)) => {
+                    put(
+                        &mut parsed.keys,
+                        &format!("{section}.{key}"),
+                        value.as_str(),
+                    );
+                }
+                None => {
+                    let note = format!("{variable}: InfluxDB has no such variable");
+                    parsed.unknown.push(note);
+                }
+            }
+        }
+        parsed
     }
-    let mut converted = convert_table(&given);
-    for (ours, directory) in directories {
-        put(&mut converted.ours, ours, directory);
-    }
-    converted.unmatched.extend(unknown);
-    converted
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::influxdb::InfluxDbSettings;
 
     #[test]
     fn variables_are_keys_of_the_file() {
@@ -86,7 +87,7 @@ mod tests {
             ("PATH", "/bin"),
         ];
         let variables = variables.map(|(name, value)| (name.to_string(), value.to_string()));
-        let converted = of(variables.into_iter());
+        let converted = InfluxDbSettings::new(&Table::new(), variables.into()).converted;
         let wanted = r#"
             [auth]
             enabled = true

@@ -42,7 +42,7 @@ pub enum Form {
     LogFormat,
 }
 
-const FILES: &str = "InfluxDB's data files cannot be read: see `hyperbytedb import`";
+const FILES: &str = "HyperbyteDB has directories of its own; `hyperbytedb migrate` copies InfluxDB's data into them";
 const BY_ITSELF: &str = "this is automatic";
 const LOG: &str = "logging.level = \"debug\" logs each request";
 const SHOWN: &str = "GET /metrics and SHOW STATS have it";

@@ -1,0 +1,176 @@
+//! The settings that were written for an InfluxDB container: its configuration file, and above it its variables.
+//!
+//! Most settings without an equivalent only cause a warning. Those that restrict access are different: the node obeys
+//! them or does not start, because a warning would leave it open.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::net::IpAddr;
+
+use proto::config::mistake_in;
+use toml::{Table, Value};
+
+use super::Config;
+use super::convert::{Converted, convert_layers, flat_layers, parse_bool, put};
+use super::variables::Variables;
+
+/// Names the configuration file. Our image sets it to [`IMAGE_FILE`]. Outside of a container, a file at that path
+/// belongs to an InfluxDB on the same machine, so it is never read unless this variable names it.
+pub const FILE_VARIABLE: &str = "INFLUXDB_CONFIG_PATH";
+/// The file of InfluxDB's image, which exists in ours only if it is mounted.
+const IMAGE_FILE: &str = "/etc/influxdb/influxdb.conf";
+
+const USE_AUTH: &str = "to require credentials, set INFLUXDB_HTTP_AUTH_ENABLED=true, INFLUXDB_ADMIN_USER, \
+                        INFLUXDB_ADMIN_PASSWORD and INFLUXDB_DB instead; clients then use the token USER:PASSWORD";
+const USE_TLS: &str =
+    "set server.tls_enabled, server.tls_cert_path and server.tls_key_path instead";
+
+/// The beginnings of the variables of InfluxDB 2 and 3 that restrict access, each with its replacement.
+const LATER_VARIABLES: [(&str, &str); 6] = [
+    ("DOCKER_INFLUXDB_INIT_", USE_AUTH),
+    ("INFLUXDB3_ADMIN_TOKEN", USE_AUTH),
+    ("INFLUXD_TLS_", USE_TLS),
+    ("INFLUXDB3_TLS_", USE_TLS),
+    (
+        "INFLUXD_HTTP_BIND_ADDRESS",
+        "set server.bind_address instead",
+    ),
+    ("INFLUXD_CONFIG_PATH", "use --config instead"),
+];
+
+/// InfluxDB's settings for this process.
+pub struct InfluxDbSettings {
+    pub converted: Converted,
+    /// InfluxDB's keys, each with its section.
+    keys: BTreeMap<String, Value>,
+    environment: BTreeMap<String, String>,
+}
+
+impl InfluxDbSettings {
+    /// Reads the environment of this process and the file that it names.
+    ///
+    /// # Errors
+    /// When the file cannot be read or is not TOML.
+    pub fn load() -> Result<Self, String> {
+        let lossy = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
+        let environment: BTreeMap<String, String> = std::env::vars_os()
+            .map(|(name, value)| (lossy(name), lossy(value)))
+            .filter(|(_, value)| !value.is_empty())
+            .collect();
+        let file = match environment.get(FILE_VARIABLE) {
+            Some(path) => {
+                read(path).map_err(|error| format!("{FILE_VARIABLE}: {path}: {error}"))?
+            }
+            None => Table::new(),
+        };
+        Ok(Self::new(&file, environment))
+    }
+
+    pub(super) fn new(file: &Table, environment: BTreeMap<String, String>) -> Self {
+        let variables = Variables::parse(&environment);
+        let layers = [file, &variables.keys];
+        let mut converted = convert_layers(&layers);
+        for (key, directory) in variables.directories {
+            put(&mut converted.ours, key, directory);
+        }
+        converted.unmatched.extend(variables.unknown);
+        Self {
+            converted,
+            keys: flat_layers(&layers),
+            environment,
+        }
+    }
+
+    /// Warnings about settings that have no effect.
+    pub fn notes(&self, config: &Config) -> Vec<String> {
+        let mut notes = self.converted.unmatched.clone();
+        if !config.auth.enabled && self.environment.contains_key("INFLUXDB_ADMIN_USER") {
+            notes.push(
+                "INFLUXDB_ADMIN_USER: no user is created and anybody has access, as in InfluxDB's image, until \
+                 INFLUXDB_HTTP_AUTH_ENABLED=true is set"
+                    .to_string(),
+            );
+        }
+        notes
+    }
+
+    /// The restrictions that these settings ask for and the configuration in effect does not provide.
+    pub fn unmet_restrictions(&self, config: &Config) -> Vec<String> {
+        let server = &config.server;
+        let min_version = self.keys.get("tls.min-version").and_then(Value::as_str);
+        let wants_tls_13 = min_version.is_some_and(|version| version.ends_with("1.3"));
+        let wants_tls = self.flag("http.https-enabled") == Some(true);
+        let checks = [
+            (
+                self.flag("http.auth-enabled") == Some(true) && !config.auth.enabled,
+                "auth-enabled = true: auth.enabled = false overrides it; remove one of the two",
+            ),
+            (
+                wants_tls && !server.tls_enabled,
+                "https-enabled = true: server.tls_enabled = false overrides it; remove one of the two",
+            ),
+            (
+                wants_tls && config.cluster.enabled,
+                "https-enabled = true (INFLUXDB_HTTP_HTTPS_ENABLED): the replicator does not read it; set \
+                 server.tls_enabled for both",
+            ),
+            (
+                wants_tls_13 && server.tls_enabled,
+                "min-version: TLS 1.2 cannot be turned off; remove the setting, or terminate TLS in a proxy",
+            ),
+            (
+                self.flag("http.ping-auth-enabled") == Some(true) && config.auth.enabled,
+                "ping-auth-enabled = true: /ping and /health are always open; remove the setting, and protect \
+                 /metrics with metrics.require_auth",
+            ),
+            (
+                self.flag("http.enabled") == Some(false),
+                "enabled = false in [http]: HTTP cannot be turned off; remove the setting, and restrict \
+                 server.bind_address",
+            ),
+            (
+                self.listens_too_widely(config),
+                "bind-address in [http]: the node would listen on all addresses; set \
+                 HYPERBYTEDB__SERVER__BIND_ADDRESS to the IP address to listen on, or remove the setting",
+            ),
+        ];
+        let failed = checks.into_iter().filter(|(has_failed, _)| *has_failed);
+        let failed = failed.map(|(_, message)| format!("InfluxDB's setting {message}"));
+        failed.chain(self.later_variables()).collect()
+    }
+
+    fn flag(&self, key: &str) -> Option<bool> {
+        let value = self.keys.get(key)?;
+        value.as_bool().or_else(|| parse_bool(value.as_str()?))
+    }
+
+    /// Our image listens on all addresses through a variable of ours, which overrides InfluxDB's address.
+    fn listens_too_widely(&self, config: &Config) -> bool {
+        let is_everywhere = |host: &str| host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
+        let server = self.converted.ours.get("server");
+        let wanted = server.and_then(|keys| keys.get("bind_address")?.as_str());
+        wanted.is_some_and(|host| !is_everywhere(host))
+            && is_everywhere(&config.server.bind_address)
+    }
+
+    fn later_variables(&self) -> Vec<String> {
+        let messages = LATER_VARIABLES.iter().filter_map(|(prefix, advice)| {
+            let names = self.environment.keys().map(String::as_str);
+            let names: Vec<&str> = names.filter(|name| name.starts_with(prefix)).collect();
+            (!names.is_empty()).then(|| {
+                let names = names.join(", ");
+                format!("{names}: settings of InfluxDB 2 and 3 are not supported; {advice}")
+            })
+        });
+        messages.collect()
+    }
+}
+
+fn read(path: &str) -> Result<Table, String> {
+    let text = match std::fs::read_to_string(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound && path == IMAGE_FILE => String::new(),
+        text => text.map_err(|error| error.to_string())?,
+    };
+    let text = text.trim_start_matches('\u{feff}');
+    text.parse().map_err(|error| mistake_in(text, &error))
+}
