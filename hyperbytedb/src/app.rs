@@ -28,7 +28,7 @@ use tower_http::compression::predicate::{Predicate, SizeAbove};
 
 use crate::http::{
     Backends, Backups, COMPRESSED_BYTES_MIN, COMPRESSION_LEVEL, Compactions, Format, HttpError,
-    HttpGate, HttpService, RescueLayer, Routes, class_of, label_of,
+    HttpGate, HttpOriginGuard, HttpService, RescueLayer, Routes, class_of, label_of,
 };
 use node::auth::Users;
 use node::config::Config;
@@ -36,9 +36,9 @@ use node::continuous::{self, Backfills, ContinuousList, ContinuousQueries};
 use node::feed::{Changes, Cluster, FeedServer, FeedServerError};
 use node::first_start::{FirstStart, FirstStartError};
 use node::layers::{
-    AuthenticateLayer, AuthorizeLayer, DrainLayer, IdentifyLayer, InFlight, InFlightLayer,
-    LoopGuardLayer, MetricsLayer, PeerCertificate, RateLimitLayer, ReceiveLayer, ShedLayer,
-    TimeoutLayer, TraceLayer,
+    AuthenticateLayer, AuthorizeLayer, CheckOriginLayer, DrainLayer, IdentifyLayer, InFlight,
+    InFlightLayer, LoopGuardLayer, MetricsLayer, PeerCertificate, RateLimitLayer, ReceiveLayer,
+    ShedLayer, TimeoutLayer, TraceLayer,
 };
 use node::memory::GiveBack;
 use node::mirror::{BucketFiles, Mirror, MirrorError, MirrorStatus};
@@ -93,8 +93,8 @@ pub enum AppError {
     FirstStart(#[from] FirstStartError),
     /// A data directory of InfluxDB, whose files would be mixed up with the new ones.
     #[error(
-        "{} is a directory of an InfluxDB, whose files cannot be read here: give this server an empty \
-         one, and bring the points with `influx_inspect export` and `hyperbytedb import`",
+        "{} is a directory of an InfluxDB: start this server with empty directories, then copy the schema and \
+         the points with `hyperbytedb migrate run --from DIRECTORY`, where DIRECTORY holds InfluxDB's meta, data and wal",
         .0.display()
     )]
     OfInfluxDb(PathBuf),
@@ -536,6 +536,11 @@ where
         .layer(DrainLayer::new(bodies))
         // The only place where errors of the layers below become responses.
         .layer(RescueLayer)
+        // Above the limits, so that a foreign page cannot use them up.
+        .layer(CheckOriginLayer::new(
+            config.server.origin_policy(),
+            HttpOriginGuard::new(config, gate.engine.clone()),
+        ))
         .layer(RateLimitLayer::new(
             config.rate_limit.per_second(),
             class_of,

@@ -1,5 +1,8 @@
 //! Uses the console in a browser, with and without authentication, and checks its sources.
 
+#[path = "console/web_access.rs"]
+mod web_access;
+
 use std::process::Command;
 
 use process_tests::{Sandbox, beside, tools};

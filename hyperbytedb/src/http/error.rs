@@ -13,7 +13,7 @@ use super::format::Format;
 use node::auth::{AuthError, Forbidden};
 use node::feed::FeedError;
 use node::layers::{
-    Forged, HeadError, OutcomeUnknown, Overloaded, RateLimited, ReceiveError, names,
+    Forged, HeadError, OriginError, OutcomeUnknown, Overloaded, RateLimited, ReceiveError, names,
 };
 use node::prometheus::PrometheusError;
 use node::statements::StatementError;
@@ -73,6 +73,14 @@ pub enum HttpError {
     /// The user lacks a privilege.
     #[error("{0}")]
     Forbidden(#[from] Forbidden),
+    /// A foreign web page may have sent the request.
+    #[error("{0}")]
+    Origin(#[from] OriginError),
+    /// The console recognises the beginning of this message.
+    #[error(
+        "read-only request: statement {number} ({kind}) would make a change, so nothing was executed"
+    )]
+    ReadOnly { number: usize, kind: String },
     /// A replication header from a sender that is not a peer.
     #[error("{0}")]
     Forged(#[from] Forged),
@@ -131,6 +139,8 @@ impl HttpError {
             HttpError::Bucket(_) | HttpError::DeleteTarget(_) => StatusCode::NOT_FOUND,
             HttpError::Auth(AuthError::AdminRequired { .. })
             | HttpError::Flux
+            | HttpError::Origin(_)
+            | HttpError::ReadOnly { .. }
             | HttpError::Forbidden(_)
             | HttpError::Forged(_)
             | HttpError::Write(WriteError::Forbidden(_)) => StatusCode::FORBIDDEN,
@@ -194,6 +204,7 @@ impl HttpError {
             | HttpError::Forged(_)
             | HttpError::Write(WriteError::Forbidden(_)) => "privileges",
             HttpError::Auth(_) => "credentials",
+            HttpError::Origin(_) => "origin",
             HttpError::Head(HeadError::Slow(_)) => "head_too_slow",
             HttpError::Head(_) => "head",
             HttpError::RateLimited(_) => "rate_limit",

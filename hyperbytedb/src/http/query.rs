@@ -16,8 +16,9 @@ use super::error::HttpError;
 use super::format::Format;
 use super::params::bound_params;
 use super::ping::no_content;
+use super::read_only;
 use super::request::{Parameters, Received};
-use node::layers::Authorize;
+use node::layers::{Authorize, OriginError, UnknownPage};
 use node::statements::Chunk;
 use node::statements::{QueryRequest, QueryService};
 use node::summary::Statements;
@@ -39,16 +40,17 @@ fn unit_of_times(parameters: &Parameters) -> Result<Epoch, HttpError> {
 /// Parses a query, executes it and starts the response.
 ///
 /// # Errors
-/// When parameters are missing or invalid, or the query cannot be parsed. Errors of single statements are part of the
-/// response.
+/// When parameters are missing or invalid, the query cannot be parsed, or it would make a change that the request must
+/// not make. Errors of single statements are part of the response.
 pub async fn handle(
     mut service: Authorize<QueryService>,
     request: &mut Received,
+    unknown_page: Option<UnknownPage>,
     statements: &Statements,
 ) -> Result<Answer, HttpError> {
     let pretty = request.asks("pretty");
-    let read_only = request.method != Method::POST;
-    if !read_only {
+    let is_post = request.method == Method::POST;
+    if is_post {
         let body = request.plain_body().await?;
         request.parameters.add_form(&request.headers, &body)?;
     }
@@ -64,6 +66,14 @@ pub async fn handle(
     let query = parse_query_with_params(text, &params)
         .inspect_err(|error| statements.not_parsed(error))
         .map_err(|error| HttpError::Parse(error.to_string()))?;
+    if read_only::is_requested(parameters)?
+        && let Some(refusal) = read_only::refusal(&query)
+    {
+        return Err(refusal);
+    }
+    if unknown_page.is_some() && read_only::refusal(&query).is_some() {
+        return Err(OriginError::UnknownPage.into());
+    }
     let chunked = parameters.get("chunked") == Some("true");
     let chunk_rows = chunked.then(|| {
         let asked = parameters
@@ -88,7 +98,7 @@ pub async fn handle(
         policy: parameters.get("rp").map(str::to_string),
         encoder: Box::new(move || format.encoder(options)),
         chunked,
-        read_only,
+        read_only: !is_post,
         cost: cost.clone(),
     };
     let mut chunks = service.ready().await?.call(request).await?;

@@ -193,11 +193,15 @@ pub const ROUTES: &[Route] = &[
         about: "Runs InfluxQL. `q` has the statements, `db` and `rp` the database and retention policy of names without \
 one, `epoch` (`ns`, `u`, `ms`, `s`, `m`, `h`) the unit of times, which are RFC 3339 without it (CSV: nanoseconds; `time_format=rfc3339` makes them text there, too), `params` a JSON object for \
 `$name` in the text. `chunked=true` sends a document for every `chunk_size` rows (10,000), `pretty=true` indents, `async=true` \
-answers 204 at once. Parameters may stand in the URL or in a form. Statements that change something need `POST`. The header \
+answers 204 at once. Parameters may stand in the URL or in a form. As in InfluxDB, `GET` executes statements that change \
+something, too. `read_only=true` prevents that for both methods: if any statement would make a change (`SELECT … INTO`, also \
+under `EXPLAIN`, `KILL` and `BACKFILL` included), none is executed, and the answer is 403 with an error that begins with \
+`read-only request`. A value other than `true` or `false` gets 400. The header \
 `Accept` chooses JSON, `application/csv`, `application/x-msgpack` or [columns](columnar-msgpack.md). The error of a single \
 statement is part of an answer with status 200.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/query" --data-urlencode 'q=CREATE DATABASE home'
-curl --fail --get "$HYPERBYTEDB_URL/query?db=home&epoch=s" --data-urlencode 'q=SHOW MEASUREMENTS'"#,
+curl --fail --get "$HYPERBYTEDB_URL/query?db=home&epoch=s" --data-urlencode 'q=SHOW MEASUREMENTS'
+curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE home' | grep 'read-only request'"#,
         ..Route::new("/query", "OPTIONS, GET, POST", Action::Query)
     },
     Route {
@@ -445,6 +449,7 @@ const HEAD: &str = "\
 Clients of InfluxDB 1.x, and the writing half of those for 2.x, find the paths that they know.
 [compatibility.md](compatibility.md) lists what differs. Credentials go into the header `Authorization` (`Basic`, or
 `Token user:password`) or into the parameters `u` and `p`. An error is JSON with a member `error`.
+Requests that [foreign web pages](security.md#web-pages) send through a browser get 403.
 
 This page is generated from `hyperbytedb/src/http/route.rs`.
 

@@ -28,7 +28,7 @@ use super::{
 };
 use node::continuous::ContinuousList;
 use node::feed::Cluster;
-use node::layers::Authorize;
+use node::layers::{Authorize, UnknownPage};
 use node::mirror::MirrorStatus;
 use node::monitor::metrics::Scrape;
 use node::monitor::{Diagnostics, Statistics, vars};
@@ -124,13 +124,14 @@ impl Routes {
 impl Backends {
     async fn route(&self, request: Request<Bytes>) -> Result<Answer, HttpError> {
         let route = route::find(request.uri().path()).ok_or(HttpError::NotFound)?;
+        let page = request.extensions().get::<UnknownPage>().copied();
         let mut request = Received::new(request, self.plain_body_bytes_max);
         route.check_method(&request.method)?;
         let format = Format::of(&request.headers, request.asks("pretty"));
         let mut answer = if request.method == Method::OPTIONS {
             ping::options()
         } else {
-            let answer = self.answer(route, &mut request).await;
+            let answer = self.answer(route, &mut request, page).await;
             answer.unwrap_or_else(|error| error.answer(format))
         };
         let headers = &request.headers;
@@ -140,14 +141,21 @@ impl Backends {
         Ok(compress(answer, headers))
     }
 
-    async fn answer(&self, route: &Route, request: &mut Received) -> Result<Answer, HttpError> {
+    async fn answer(
+        &self,
+        route: &Route,
+        request: &mut Received,
+        page: Option<UnknownPage>,
+    ) -> Result<Answer, HttpError> {
         let (statistics, engine) = (&self.statistics, &self.engine);
         let parameters = &request.parameters;
         if route.returns_points {
             self.query.unguarded().check_whole()?;
         }
         match route.action {
-            Action::Query => query::handle(self.query.clone(), request, &self.statements).await,
+            Action::Query => {
+                query::handle(self.query.clone(), request, page, &self.statements).await
+            }
             Action::Write if replicate::brings_entries(&request.headers) => {
                 replicate::handle(self.cluster.as_deref(), request).await
             }

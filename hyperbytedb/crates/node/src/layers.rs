@@ -13,6 +13,7 @@ mod in_flight;
 mod loop_guard;
 mod metrics;
 pub mod names;
+mod origin;
 mod rate_limit;
 mod receive;
 mod shed;
@@ -35,6 +36,10 @@ pub use loop_guard::{
     CLUSTER_SECRET, Forged, LoopGuard, LoopGuardLayer, Peers, REPLICATED, Replicated, same_secret,
 };
 pub use metrics::{Metrics, MetricsLayer};
+pub use origin::{
+    AllowedOrigins, CheckOrigin, CheckOriginLayer, InvalidOrigin, OriginError, OriginGuard,
+    OriginPolicy, UnknownPage,
+};
 pub use rate_limit::{RateLimit, RateLimitLayer, RateLimited};
 pub use receive::{BodyMemory, HeldMemory, Receive, ReceiveError, ReceiveLayer, ReceiveLimits};
 pub use shed::{Overloaded, Shed, ShedLayer, ShedLimits};

@@ -42,6 +42,10 @@ section! {
         pub bind_address: String = "127.0.0.1".into(),
         /// Port to listen on. 0 picks a free port and logs it.
         pub port: u16 = 8086,
+        /// Origins of web pages that may use the node through a browser, such as `https://grafana.example.com`, besides
+        /// the console and pages in the local network. `*` allows all. With `auth.enabled`, an empty list allows all,
+        /// too. A variable separates entries with commas. See [security.md](security.md#web-pages).
+        pub allowed_origins: Vec<String> = Vec::new(),
         /// Maximum size of a request body in bytes, as sent. Larger requests get 413.
         pub max_body_size_bytes: usize = 25_000_000,
         /// Maximum size of a request body in bytes after decompression. Larger requests get 413. 0 = ten times
@@ -269,7 +273,8 @@ section! {
     pub struct Subscriptions {
         /// Deliver points to subscriptions.
         pub enabled: bool = true,
-        /// Maximum MiB of points to buffer for each destination. The oldest are dropped first.
+        /// Maximum MiB of undelivered points for each retention policy, whose destinations share one buffer. The oldest
+        /// are dropped first.
         pub buffer_max_mb: usize = 64,
         /// How long to buffer points for an unreachable destination.
         pub buffer_max_age: String = "10m".into(),

@@ -7,7 +7,7 @@ use certificates::ServerFiles;
 
 use super::keys::Server;
 use super::{Config, RateLimit};
-use crate::layers::{ReceiveLimits, ShedLimits};
+use crate::layers::{AllowedOrigins, OriginPolicy, ReceiveLimits, ShedLimits};
 use crate::server::{Limits, Settings};
 
 /// Requests that run at one time on any machine: one that waits in line costs a third more
@@ -43,6 +43,17 @@ impl Server {
                 key: self.tls_key_path.clone().into(),
                 client_authorities: path(&self.tls_client_ca_path),
             }),
+        }
+    }
+
+    /// The web pages that may use the node.
+    #[must_use]
+    pub fn origin_policy(&self) -> OriginPolicy {
+        OriginPolicy {
+            // Loading has checked the entries. Without them, fewer pages are allowed, never more.
+            allowed: AllowedOrigins::parse(&self.allowed_origins).unwrap_or_default(),
+            uses_tls: self.tls_enabled,
+            port: self.port,
         }
     }
 
@@ -102,6 +113,9 @@ impl RateLimit {
 /// Reports values that make no sense.
 pub fn check(config: &Config, check: &mut impl FnMut(bool, String)) {
     let server = &config.server;
+    if let Err(error) = AllowedOrigins::parse(&server.allowed_origins) {
+        check(false, error.to_string());
+    }
     for (key, value) in [
         ("max_connections", server.max_connections as u64),
         ("header_timeout_secs", server.header_timeout_secs),

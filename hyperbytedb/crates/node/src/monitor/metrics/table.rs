@@ -124,7 +124,7 @@ pub const TABLE: &[Metric] = &[
         layers::HTTP_REFUSED,
         Kind::Counter,
         &["reason"],
-        "Requests rejected by a limit or a check before they had any effect. reason: credentials, privileges, \
+        "Requests rejected by a limit or a check before they had any effect. reason: credentials, privileges, origin, \
          rate_limit, overloaded, body_too_large, body_too_slow, body_memory, body_broken, head, head_too_slow. The \
          reason timeout is an exception: the outcome of these requests is unknown.",
     ),

@@ -1,0 +1,93 @@
+//! Refuses the requests that foreign web pages send through a user's browser. [`OriginPolicy`] makes the decision.
+
+mod policy;
+mod site;
+
+use std::future::{Ready, ready};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use futures_util::future::Either;
+use hyper::{Request, Response};
+use tower::{Layer, Service};
+
+use self::policy::Verdict;
+pub use self::policy::{OriginError, OriginPolicy};
+pub use self::site::{AllowedOrigins, InvalidOrigin};
+
+/// Request extension: a browser sent this request without saying for which page, so it must change nothing.
+#[derive(Debug, Clone, Copy)]
+pub struct UnknownPage;
+
+/// The parts of the check that depend on the server around the layer.
+pub trait OriginGuard<Out>: Send + Sync + 'static {
+    /// Returns true if a request needs no check: it reveals nothing, or credentials protect it. Called only for requests
+    /// that the policy does not allow.
+    fn is_exempt<In>(&self, request: &Request<In>) -> bool;
+
+    /// The response to a refused request.
+    fn refuse(&self, error: OriginError) -> Response<Out>;
+}
+
+/// Wraps services in [`CheckOrigin`].
+pub struct CheckOriginLayer<G>(Arc<(OriginPolicy, G)>);
+
+impl<G> CheckOriginLayer<G> {
+    #[must_use]
+    pub fn new(policy: OriginPolicy, guard: G) -> Self {
+        Self(Arc::new((policy, guard)))
+    }
+}
+
+impl<S, G> Layer<S> for CheckOriginLayer<G> {
+    type Service = CheckOrigin<S, G>;
+
+    fn layer(&self, inner: S) -> Self::Service {
+        CheckOrigin {
+            inner,
+            rules: self.0.clone(),
+        }
+    }
+}
+
+/// See [`CheckOriginLayer`].
+pub struct CheckOrigin<S, G> {
+    inner: S,
+    rules: Arc<(OriginPolicy, G)>,
+}
+
+impl<S: Clone, G> Clone for CheckOrigin<S, G> {
+    fn clone(&self) -> Self {
+        Self {
+            inner: self.inner.clone(),
+            rules: self.rules.clone(),
+        }
+    }
+}
+
+impl<S, G, In, Out> Service<Request<In>> for CheckOrigin<S, G>
+where
+    S: Service<Request<In>, Response = Response<Out>>,
+    G: OriginGuard<Out>,
+{
+    type Response = Response<Out>;
+    type Error = S::Error;
+    type Future = Either<S::Future, Ready<Result<Response<Out>, S::Error>>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.inner.poll_ready(context)
+    }
+
+    fn call(&mut self, mut request: Request<In>) -> Self::Future {
+        let (policy, guard) = &*self.rules;
+        match policy.decide(&request) {
+            Verdict::Allow => {}
+            _ if guard.is_exempt(&request) => {}
+            Verdict::ReadOnly => {
+                request.extensions_mut().insert(UnknownPage);
+            }
+            Verdict::Refuse(error) => return Either::Right(ready(Ok(guard.refuse(error)))),
+        }
+        Either::Left(self.inner.call(request))
+    }
+}

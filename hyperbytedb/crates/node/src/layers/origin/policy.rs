@@ -1,0 +1,188 @@
+//! Decides from the head of a request whether a foreign web page may have sent it.
+//!
+//! A browser lets every page send requests to every address that the user can reach, and reveals little about them:
+//!
+//! - `Origin` comes with every request whose response another origin may read, and with every method but GET and HEAD.
+//!   A page can turn it into `null`, but cannot forge it.
+//! - `Referer` comes with most other requests. A page can suppress it.
+//! - `Sec-Fetch-Site` cannot be forged or suppressed, but is sent only to HTTPS and loopback addresses.
+//! - A page can add headers of its own only to requests to its own origin, since we refuse its preflight request.
+//!
+//! So a GET over plain HTTP to an address in the LAN may carry nothing at all, whether the user has typed it or a
+//! foreign page has caused it. That page cannot see the response, so the request may read but not change anything.
+//!
+//! With DNS rebinding, a foreign page points its own host name at this node and becomes same-origin. Only `Host` gives
+//! it away. It needs a public name and plain HTTP, because neither the node nor a proxy has a certificate for that name.
+
+use hyper::header::{ACCEPT, ACCEPT_LANGUAGE, AsHeaderName, CONNECTION, HOST, ORIGIN};
+use hyper::header::{FORWARDED, REFERER, USER_AGENT};
+use hyper::{HeaderMap, Method, Request};
+use url::Host;
+
+use super::site::{AllowedOrigins, PageOrigin, Site};
+
+/// The console sends this header, which proves that it has the node's origin even if a proxy has replaced `Host`.
+const CONSOLE: &str = "x-hyperbytedb-console";
+const FETCH_SITE: &str = "sec-fetch-site";
+const FETCH_MODE: &str = "sec-fetch-mode";
+const FORWARDED_FOR: &str = "x-forwarded-for";
+const FORWARDED_HOST: &str = "x-forwarded-host";
+const HTTP_PORT: u16 = 80;
+
+/// The reason why a request from a browser is refused.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum OriginError {
+    #[error(
+        "web pages at {0} may not use this server; to allow it, add \"{0}\" to server.allowed_origins"
+    )]
+    ForeignPage(String),
+    #[error(
+        "the browser does not say which web page sent this request; use POST or a program such as curl, or allow \
+         all pages with server.allowed_origins = [\"*\"]"
+    )]
+    UnknownPage,
+    #[error(
+        "web pages without an origin, such as local files, may not use this server; \"null\" in \
+         server.allowed_origins allows them, but any page can hide its origin"
+    )]
+    OpaquePage,
+}
+
+impl From<PageOrigin> for OriginError {
+    fn from(page: PageOrigin) -> Self {
+        match page {
+            PageOrigin::Opaque => Self::OpaquePage,
+            PageOrigin::Site(site) => Self::ForeignPage(site.to_string()),
+        }
+    }
+}
+
+/// The decision about a request.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Verdict {
+    Allow,
+    /// The request may read, but must not change anything.
+    ReadOnly,
+    Refuse(OriginError),
+}
+
+/// The pages that may use a node, and the facts about its listener that rule out DNS rebinding.
+#[derive(Debug, Clone)]
+pub struct OriginPolicy {
+    pub allowed: AllowedOrigins,
+    pub uses_tls: bool,
+    pub port: u16,
+}
+
+impl OriginPolicy {
+    pub(super) fn decide<B>(&self, request: &Request<B>) -> Verdict {
+        if self.allowed.allows_all() {
+            return Verdict::Allow;
+        }
+        let headers = request.headers();
+        let Some(page) = text(headers, ORIGIN).or_else(|| text(headers, REFERER)) else {
+            return self.decide_without_page(request);
+        };
+        let page = PageOrigin::parse(page);
+        let is_trusted = match &page {
+            PageOrigin::Site(site) => site.is_local() || self.is_own_site(site, request),
+            PageOrigin::Opaque => text(headers, FETCH_SITE) == Some("same-origin"),
+        };
+        if is_trusted || self.allowed.contains(&page) {
+            return Verdict::Allow;
+        }
+        Verdict::Refuse(page.into())
+    }
+
+    fn decide_without_page<B>(&self, request: &Request<B>) -> Verdict {
+        let headers = request.headers();
+        match text(headers, FETCH_SITE) {
+            Some("same-origin") => return Verdict::Allow,
+            // The user has opened an address, but it may have been a foreign one that redirects here.
+            Some("none") => return Verdict::ReadOnly,
+            Some(_) => return Verdict::Refuse(OriginError::UnknownPage),
+            None => {}
+        }
+        let may_lack_origin = matches!(*request.method(), Method::GET | Method::HEAD);
+        if !may_lack_origin || !is_browser(headers) {
+            return Verdict::Allow;
+        }
+        if let Some(page) = self.rebindable_origin(request) {
+            return Verdict::Refuse(page.into());
+        }
+        if headers.contains_key(CONSOLE) {
+            return Verdict::Allow;
+        }
+        if text(headers, ACCEPT).is_some_and(|accepted| accepted.starts_with("image/")) {
+            return Verdict::Refuse(OriginError::UnknownPage);
+        }
+        Verdict::ReadOnly
+    }
+
+    /// Returns true if a page comes from this node or from the proxy in front of it.
+    fn is_own_site<B>(&self, page: &Site, request: &Request<B>) -> bool {
+        let headers = request.headers();
+        let mut authorities = authority(request)
+            .into_iter()
+            .chain(text(headers, FORWARDED_HOST));
+        let is_same_origin = text(headers, FETCH_SITE) == Some("same-origin")
+            || headers.contains_key(CONSOLE)
+            || authorities
+                .any(|host| Site::from_authority(&page.scheme, host).as_ref() == Some(page));
+        is_same_origin && (page.scheme == "https" || self.rebindable_origin(request).is_none())
+    }
+
+    /// The origin that a request is addressed to, if a stranger may control its name.
+    fn rebindable_origin<B>(&self, request: &Request<B>) -> Option<PageOrigin> {
+        let Some(site) = Site::from_authority("http", authority(request)?) else {
+            // Browsers accept some names that are not valid in a URL.
+            return Some(PageOrigin::Opaque);
+        };
+        // A page can forge the headers of a proxy, but not the port that its browser has connected to.
+        let headers = request.headers();
+        let is_proxied = site.port.is_none()
+            && self.port != HTTP_PORT
+            && [FORWARDED_FOR, FORWARDED_HOST, FORWARDED.as_str()]
+                .iter()
+                .any(|name| headers.contains_key(*name));
+        let is_safe = self.uses_tls
+            || is_proxied
+            || !matches!(site.host, Host::Domain(_))
+            || site.is_local()
+            || self.allowed.contains_host(&site.host);
+        (!is_safe).then_some(PageOrigin::Site(site))
+    }
+}
+
+/// Recognises a browser by a request that has none of the headers that name a page.
+fn is_browser(headers: &HeaderMap) -> bool {
+    // Browsers send all `Sec-Fetch` headers or none. Node.js sends only this one.
+    if headers.contains_key(FETCH_MODE) {
+        return false;
+    }
+    let agent = text(headers, USER_AGENT).unwrap_or_default();
+    let is_program = agent.contains("PowerShell") || agent.contains("compatible;");
+    // Some browsers let a page replace `User-Agent`, but none lets it remove these two headers.
+    let has_browser_headers =
+        headers.contains_key(ACCEPT_LANGUAGE) && text(headers, CONNECTION) == Some("keep-alive");
+    has_browser_headers || (agent.starts_with("Mozilla/") && !is_program)
+}
+
+/// The host and port that a request is addressed to. HTTP/2 has them in the URI.
+fn authority<B>(request: &Request<B>) -> Option<&str> {
+    let in_uri = request
+        .uri()
+        .authority()
+        .map(|authority| authority.as_str());
+    in_uri.or_else(|| text(request.headers(), HOST))
+}
+
+/// The value of a header. One that is not ASCII counts as empty, not as absent.
+fn text(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&str> {
+    let value = headers.get(name)?;
+    Some(value.to_str().unwrap_or_default())
+}
+
+#[cfg(test)]
+#[path = "tests.rs"]
+mod tests;

@@ -1,0 +1,170 @@
+use super::*;
+
+const BROWSER: &str = "user-agent: Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36";
+
+fn policy(allowed: &[&str]) -> OriginPolicy {
+    let entries: Vec<String> = allowed.iter().map(ToString::to_string).collect();
+    OriginPolicy {
+        allowed: AllowedOrigins::parse(&entries).unwrap(),
+        uses_tls: false,
+        port: 8086,
+    }
+}
+
+/// Decides on a request that is written as `METHOD host | name: value | …`.
+fn decide(policy: &OriginPolicy, head: &str) -> Verdict {
+    let mut parts = head.split(" | ");
+    let (method, host) = parts.next().unwrap().split_once(' ').unwrap();
+    let mut request = Request::builder().method(method).header(HOST, host);
+    for header in parts {
+        let header = if header == "browser" { BROWSER } else { header };
+        let (name, value) = header.split_once(": ").unwrap();
+        request = request.header(name, value);
+    }
+    policy.decide(&request.body(()).unwrap())
+}
+
+const FOREIGN: &[&str] = &[
+    "POST 127.0.0.1:8086 | origin: https://evil.example | sec-fetch-site: cross-site",
+    "POST 10.0.0.1:8086 | origin: http://evil.example",
+    "OPTIONS 10.0.0.1:8086 | origin: http://evil.example",
+    "POST 10.0.0.1:8086 | origin: null",
+    "POST 10.0.0.1:8086 | origin: http://203.0.113.9",
+    "POST 10.0.0.1:8086 | origin: http://localhost.evil.example",
+    "POST 10.0.0.1:8086 | origin: http://10.0.0.1.evil.example",
+    "POST 10.0.0.1:8086 | origin: http://evil.milan",
+    "POST 10.0.0.1:8086 | origin: http://[2001:db8::1]",
+    "POST 10.0.0.1:8086 | origin: http://evil.example | referer: http://localhost/",
+    "POST db.example | origin: https://db.example:444 | sec-fetch-site: same-site",
+    "GET 127.0.0.1:8086 | sec-fetch-site: cross-site | sec-fetch-dest: image",
+    "GET 10.0.0.1:8086 | browser | referer: http://evil.example/",
+    "GET 10.0.0.1:8086 | browser | accept: image/avif,*/*",
+    // DNS rebinding, with the headers that a page can add to requests to its own origin.
+    "POST evil.example:8086 | origin: http://evil.example:8086",
+    "POST evil.example:8086 | origin: http://evil.example:8086 | x-hyperbytedb-console: 1",
+    "POST evil.example:8086 | origin: http://evil.example:8086 | x-forwarded-for: 10.0.0.2",
+    "POST evil.example | origin: http://evil.example",
+    "GET evil.example:8086 | browser",
+    "GET xn--a.evil.example:8086 | browser",
+    "GET evil.example.:8086 | browser | x-hyperbytedb-console: 1 | x-forwarded-host: localhost",
+    "GET evil.example:8086 | browser | sec-fetch-site: cross-site",
+    "GET evil.example:8086 | user-agent: PowerShell | accept-language: * | connection: keep-alive",
+];
+
+#[test]
+fn foreign_pages_are_refused_with_the_name_of_the_key() {
+    for head in FOREIGN {
+        let Verdict::Refuse(error) = decide(&policy(&["https://other.example"]), head) else {
+            panic!("{head}");
+        };
+        assert!(error.to_string().contains("server.allowed_origins"));
+    }
+}
+
+#[test]
+fn a_star_allows_every_page() {
+    for head in FOREIGN {
+        assert_eq!(decide(&policy(&["*"]), head), Verdict::Allow, "{head}");
+    }
+}
+
+#[test]
+fn programs_and_the_console_are_allowed_by_default() {
+    for head in [
+        "POST db.example:8086 | user-agent: Telegraf/1.36",
+        "POST db.example:8086 | browser",
+        "GET db.example:8086 | user-agent: python-requests/2.32 | connection: keep-alive",
+        "GET db.example:8086 | user-agent: Mozilla/5.0 (Windows NT 10.0) WindowsPowerShell/5.1",
+        "GET db.example:8086 | sec-fetch-mode: cors | accept-language: * | connection: keep-alive",
+        "GET db.example:8086 | user-agent: Grafana/9.5 | accept-language: de | x-forwarded-for: ::1",
+        "POST 203.0.113.9:8086 | origin: http://203.0.113.9:8086",
+        "GET 10.0.0.1:8086 | browser | x-hyperbytedb-console: 1",
+        // Behind proxies that keep or replace `Host`, with and without TLS.
+        "POST db.example | origin: https://db.example",
+        "GET db.example | browser | sec-fetch-site: same-origin",
+        "POST 127.0.0.1:8086 | origin: https://db.example | sec-fetch-site: same-origin",
+        "POST 127.0.0.1:8086 | origin: http://db.example | x-hyperbytedb-console: 1",
+        "POST db.example | origin: http://db.example | x-forwarded-for: 10.0.0.2",
+    ] {
+        assert_eq!(decide(&policy(&[]), head), Verdict::Allow, "{head}");
+    }
+}
+
+#[test]
+fn local_pages_are_allowed_by_default() {
+    for host in [
+        "localhost:3000",
+        "app.localhost",
+        "127.0.0.2",
+        "[::1]:3000",
+        "192.168.1.9",
+        "172.31.0.1",
+        "100.101.1.1",
+        "[fd00::1]",
+        "[::ffff:10.0.0.1]",
+        "nas",
+        "NAS.local.",
+        "pi.home.arpa",
+    ] {
+        for header in ["origin", "referer"] {
+            let head =
+                format!("GET db.example | sec-fetch-site: cross-site | {header}: http://{host}");
+            assert_eq!(decide(&policy(&[]), &head), Verdict::Allow, "{head}");
+        }
+    }
+}
+
+#[test]
+fn requests_of_unknown_pages_may_only_read() {
+    for head in [
+        "GET 10.0.0.1:8086 | browser",
+        "GET nas:8086 | browser | accept: text/html",
+        "GET 127.0.0.1:8086 | browser | sec-fetch-site: none",
+    ] {
+        assert_eq!(decide(&policy(&[]), head), Verdict::ReadOnly, "{head}");
+    }
+}
+
+#[test]
+fn a_listed_origin_matches_by_scheme_host_and_port() {
+    let policy = policy(&["HTTPS://App.example:443/", "http://db.example:8086"]);
+    let is_allowed = |head: &str| decide(&policy, head) == Verdict::Allow;
+    assert!(is_allowed("POST nas | origin: https://app.example"));
+    assert!(is_allowed("GET nas | referer: https://app.example/a?b"));
+    assert!(is_allowed(
+        "GET db.example:8086 | browser | x-hyperbytedb-console: 1"
+    ));
+    assert!(!is_allowed("POST nas | origin: http://app.example"));
+    assert!(!is_allowed("POST nas | origin: https://app.example:444"));
+    assert!(!is_allowed("POST nas | origin: https://a.app.example"));
+}
+
+#[test]
+fn the_listener_decides_whether_a_public_name_can_be_rebound() {
+    let with_tls = OriginPolicy {
+        uses_tls: true,
+        ..policy(&[])
+    };
+    let head = "GET db.example:8086 | browser";
+    assert_eq!(decide(&with_tls, head), Verdict::ReadOnly);
+    let on_port_80 = OriginPolicy {
+        port: 80,
+        ..policy(&[])
+    };
+    let head = "POST evil.example | origin: http://evil.example | x-forwarded-for: 10.0.0.2";
+    assert!(matches!(decide(&on_port_80, head), Verdict::Refuse(_)));
+}
+
+#[test]
+fn entries_that_could_never_match_are_invalid() {
+    for entry in [
+        "",
+        "app.example",
+        "app.example:3000",
+        "https://*.example",
+        "https://app.example/path",
+        "https://user@app.example",
+    ] {
+        assert!(AllowedOrigins::parse(&[entry.into()]).is_err(), "{entry}");
+    }
+}

@@ -1,0 +1,57 @@
+//! Connects the check of web origins to the routes and users of this node.
+
+use std::sync::Arc;
+
+use hyper::header::ORIGIN;
+use hyper::{Method, Request};
+use storage::Engine;
+
+use super::Answer;
+use super::body::AnswerBody;
+use super::error::HttpError;
+use super::format::Format;
+use super::route::{self, Action};
+use node::config::Config;
+use node::layers::{OriginError, OriginGuard};
+
+/// Exempts the console's page from the check, and all routes of a node that credentials protect.
+pub struct HttpOriginGuard {
+    engine: Arc<Engine>,
+    /// Authentication is on, and the operator has not restricted the origins in addition.
+    relies_on_credentials: bool,
+}
+
+impl HttpOriginGuard {
+    #[must_use]
+    pub fn new(config: &Config, engine: Arc<Engine>) -> Self {
+        Self {
+            engine,
+            relies_on_credentials: config.auth.enabled && config.server.allowed_origins.is_empty(),
+        }
+    }
+
+    /// Until there is an admin, anybody can create one.
+    fn has_admin(&self) -> bool {
+        let engine = &self.engine;
+        engine.with_schema(|schema| schema.users.iter().any(|user| user.admin))
+    }
+}
+
+/// Any page may link to the console, whose page holds no data.
+fn opens_console<B>(request: &Request<B>) -> bool {
+    let action = route::find(request.uri().path()).map(|route| route.action);
+    matches!(action, Some(Action::Console | Action::Root))
+        && request.method() == Method::GET
+        && !request.headers().contains_key(ORIGIN)
+}
+
+impl OriginGuard<AnswerBody> for HttpOriginGuard {
+    fn is_exempt<In>(&self, request: &Request<In>) -> bool {
+        opens_console(request) || (self.relies_on_credentials && self.has_admin())
+    }
+
+    /// The response has no CORS headers, so the page cannot even learn which server this is.
+    fn refuse(&self, error: OriginError) -> Answer {
+        HttpError::from(error).answer(Format::default())
+    }
+}

@@ -1,0 +1,43 @@
+//! Read-only queries: `read_only=true` refuses a whole request if one of its statements would change something.
+
+use influxql::ast::{Query, Statement};
+use query::kind::{Effect, kind_of};
+
+use super::error::HttpError;
+use super::request::Parameters;
+
+/// Returns true if any `read_only` parameter is `true`, so that a form cannot undo what a proxy has added to the URL.
+///
+/// # Errors
+/// When a value is neither `true` nor `false`.
+pub fn is_requested(parameters: &Parameters) -> Result<bool, HttpError> {
+    let mut values = parameters.all("read_only");
+    values.try_fold(false, |is_requested, value| match value {
+        "true" => Ok(true),
+        "false" => Ok(is_requested),
+        _ => Err(HttpError::Parameter(format!(
+            "read_only must be true or false, not {value:?}"
+        ))),
+    })
+}
+
+/// The refusal of a query's first statement that would change something, if it has one. It names only the kind of the
+/// statement, whose text may contain a password.
+pub fn refusal(query: &Query) -> Option<HttpError> {
+    let mut statements = query.statements.iter().enumerate();
+    let (index, statement) = statements.find(|(_, statement)| is_change(statement))?;
+    Some(HttpError::ReadOnly {
+        number: index + 1,
+        kind: kind_of(statement).name.replace('_', " ").to_uppercase(),
+    })
+}
+
+fn is_change(statement: &Statement) -> bool {
+    match kind_of(statement).effect {
+        Effect::Reads => false,
+        Effect::Explains => {
+            matches!(statement, Statement::Explain { select, .. } if select.target.is_some())
+        }
+        Effect::Deletes | Effect::Changes => true,
+    }
+}

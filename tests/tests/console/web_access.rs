@@ -1,0 +1,130 @@
+//! What web pages and read-only requests may do. `console/tests/browser/origins.mjs` tries the same with a real browser.
+
+use process_tests::client::encode;
+use process_tests::{Client, Reply, Sandbox};
+
+const FOREIGN: (&str, &str) = ("Origin", "https://foreign.example");
+const ADMIN: &str = "CREATE USER root WITH PASSWORD 'x' WITH ALL PRIVILEGES";
+
+fn send(client: &Client, method: &str, target: &str, headers: &[(&str, &str)]) -> Reply {
+    let reply = client.send(method, target, headers, "");
+    reply.unwrap_or_else(|error| panic!("{method} {target}: {error}"))
+}
+
+#[test]
+fn read_only_requests_execute_no_statement_if_one_is_a_change() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    client.write("d", "m v=1 1");
+    let ask = |method, text: &str| {
+        let target = format!("/query?db=d&read_only=true&q={}", encode(text));
+        send(client, method, &target, &[])
+    };
+    for change in [
+        "DROP DATABASE d",
+        "DELETE FROM m",
+        "DROP SERIES FROM m",
+        "SELECT v INTO copy FROM m",
+        "EXPLAIN ANALYZE SELECT v INTO copy FROM m",
+        "KILL QUERY 1",
+        "BACKFILL CONTINUOUS QUERY c ON d",
+        "KILL BACKFILL c ON d",
+        "ALTER MEASUREMENT m RENAME TO n",
+        "CREATE USER u WITH PASSWORD 'hunter2'",
+    ] {
+        for method in ["GET", "POST"] {
+            let reply = ask(method, &format!("SELECT v::field / 2 FROM m; {change}"));
+            let text = reply.text();
+            assert_eq!(reply.status, 403, "{method} {change}: {text}");
+            assert!(text.contains("read-only request: statement 2"), "{text}");
+            assert!(!text.contains("hunter2"), "{text}");
+        }
+    }
+    assert_eq!(client.rows("d", "SELECT v FROM m").len(), 1);
+    assert_eq!(client.rows("d", "SHOW MEASUREMENTS"), [["m"]]);
+    let reads = "SELECT v FROM m; SHOW USERS; EXPLAIN ANALYZE SELECT v FROM m";
+    let reply = ask("POST", reads);
+    assert_eq!(reply.status, 200);
+    assert!(!reply.text().contains("error"), "{}", reply.text());
+}
+
+#[test]
+fn read_only_cannot_be_misspelt_or_undone() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let form = [("Content-Type", "application/x-www-form-urlencoded")];
+    for (in_url, in_form, status) in [
+        ("read_only=1", "", 400),
+        ("read_only=TRUE", "", 400),
+        ("read_only", "", 400),
+        ("", "read_only=yes", 400),
+        ("", "read_only=true", 403),
+        ("read_only=true", "read_only=false", 403),
+        ("read_only=false&read_only=true&async=true", "", 403),
+        ("read_only=false", "", 200),
+    ] {
+        assert!(node.client().rows("", "SHOW DATABASES").is_empty());
+        let body = format!("q=CREATE+DATABASE+d&{in_form}");
+        let target = format!("/query?{in_url}");
+        let reply = node.client().send("POST", &target, &form, body);
+        assert_eq!(reply.expect("a reply").status, status, "{in_url} {in_form}");
+    }
+}
+
+#[test]
+fn every_route_refuses_a_foreign_page_without_cors_headers() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let manual = std::fs::read_to_string(process_tests::beside("../docs/http.md"));
+    let manual = manual.expect("the list of routes");
+    let paths = manual.lines().filter_map(|line| line.strip_prefix("## "));
+    let paths: Vec<String> = paths.map(|path| path.replace("{id}", "d")).collect();
+    assert!(paths.len() > 30, "{paths:?}");
+    for path in &paths {
+        for method in ["GET", "POST", "OPTIONS"] {
+            let reply = send(node.client(), method, path, &[FOREIGN]);
+            assert_eq!(reply.status, 403, "{method} {path}");
+            assert!(reply.text().contains("server.allowed_origins"), "{path}");
+            assert_eq!(reply.header("Access-Control-Allow-Origin"), "", "{path}");
+        }
+    }
+}
+
+#[test]
+fn allowed_origins_may_be_a_list_or_a_text() {
+    for (value, other_status) in [
+        (r#"["https://foreign.example"]"#, 403),
+        (r#""http://a.example, https://foreign.example""#, 403),
+        (r#"["*"]"#, 204),
+    ] {
+        let sandbox = Sandbox::new().with("server", "allowed_origins", value);
+        let node = sandbox.start();
+        let reply = send(node.client(), "GET", "/ping", &[FOREIGN]);
+        assert_eq!(reply.status, 204, "{value}");
+        assert_eq!(reply.header("Access-Control-Allow-Origin"), FOREIGN.1);
+        let other = [("Origin", "https://other.example")];
+        let reply = send(node.client(), "GET", "/ping", &other);
+        assert_eq!(reply.status, other_status, "{value}");
+    }
+    let invalid = Sandbox::new().with("server", "allowed_origins", r#"["foreign.example"]"#);
+    assert!(invalid.run_to_end().output.contains("is not an origin"));
+}
+
+#[test]
+fn with_authentication_foreign_pages_need_credentials_and_cannot_create_the_admin() {
+    let mut sandbox = Sandbox::new().with("auth", "enabled", "true");
+    let node = sandbox.start();
+    let status = |client: &Client, target: &str| send(client, "POST", target, &[FOREIGN]).status;
+    let create = format!("/query?q={}", encode(ADMIN));
+    assert_eq!(status(node.client(), &create), 403);
+    node.client().run(ADMIN);
+    let as_admin = "/query?q=SHOW+DATABASES&u=root&p=x";
+    assert_eq!(status(node.client(), "/query?q=SHOW+DATABASES"), 401);
+    assert_eq!(status(node.client(), as_admin), 200);
+    node.stop();
+
+    sandbox.set("server", "allowed_origins", r#"["https://other.example"]"#);
+    assert_eq!(status(sandbox.start().client(), as_admin), 403);
+}
