@@ -5,6 +5,7 @@ import { openBrowser } from './browser/browser.mjs'
 import { fill, Node } from './browser/node.mjs'
 import * as asking from './browser/asking.mjs'
 import * as large from './browser/large.mjs'
+import * as origins from './browser/origins.mjs'
 import * as pages from './browser/pages.mjs'
 import * as prefix from './browser/prefix.mjs'
 import * as signingIn from './browser/signing-in.mjs'
@@ -12,7 +13,9 @@ import * as writing from './browser/writing.mjs'
 
 async function run(url, rows) {
   const node = new Node(url)
-  const tests = Object.entries(node.user ? signingIn : { ...pages, ...asking, ...writing, ...prefix, ...large })
+  const tests = Object.entries(
+    node.user ? signingIn : { ...pages, ...asking, ...writing, ...prefix, ...origins, ...large },
+  )
   const browser = await openBrowser()
   const remove = await fill(node, Number(rows))
   let failed = 0

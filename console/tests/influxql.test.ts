@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { completionAt } from '../src/influxql/completion'
 import { identifier, literal, regex, source } from '../src/influxql/quote'
 import { intervalOf, rangeOf, rangeText, usesRange, withRange } from '../src/influxql/range'
-import { explained, hasPassword, isChange, statements } from '../src/influxql/statements'
+import { explained, hasPassword, statements } from '../src/influxql/statements'
 import { tokens } from '../src/influxql/tokens'
 
 const HOSTILE = `a"b'c\\d\n; DROP DATABASE "x" -- /*`
@@ -43,27 +43,12 @@ test('a quoted name or value is one token, whatever it has', () => {
   equal(tokens(`/^${regex('a/b.c\n')}/`).length, 1)
 })
 
-test('statements that may change something are known', () => {
-  for (const text of [
-    'SELECT * FROM m',
-    'show databases',
-    'EXPLAIN ANALYZE SELECT "into" FROM m -- INTO',
-    '',
-    ';;',
-    'SELEKT v FROM m',
-  ]) {
-    equal(isChange(text), false, text)
-  }
-  for (const text of [
-    'SELECT * INTO a FROM b',
-    'SELECT 1; DROP DATABASE d',
-    '/* x */ delete from m',
-    'KILL QUERY 3',
-    'EXPLAIN ANALYZE SELECT v INTO a FROM b',
-  ])
-    equal(isChange(text), true, text)
+test('a text is split into statements, and passwords are found in it', () => {
   equal(statements(`SELECT ';' FROM "a;b"; SHOW QUERIES;`).length, 2)
   equal(hasPassword(`create user u with password 'x'`), true)
+  equal(hasPassword(`SELECT v::field / 2 FROM m; SET PASSWORD FOR u = 'x'`), true)
+  equal(hasPassword(`CREATE SUBSCRIPTION s ON d.p DESTINATIONS ALL 'http://u:x@host:1'`), true)
+  equal(hasPassword(`SELECT * FROM m WHERE url = 'http://host:1'`), false)
   equal(explained('SELECT a FROM b ; SHOW DATABASES;'), 'EXPLAIN ANALYZE SELECT a FROM b')
   equal(explained('SHOW DATABASES'), undefined)
 })

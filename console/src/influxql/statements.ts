@@ -1,3 +1,4 @@
+import { withoutCredentials } from '../credentials'
 import { type Token, tokens } from './tokens'
 
 /** The statements of a text, without comments around them. */
@@ -17,20 +18,8 @@ export const statementTexts = (text: string) => statements(text).map((statement)
 const isWord = (token: Token | undefined, word: string) =>
   token?.kind === 'keyword' && token.text.toUpperCase() === word
 
-/**
- * Whether a statement may change something: all do that are not known to only read. What begins with no word of InfluxQL
- * is a mistake.
- */
-function changes(statement: Token[]): boolean {
-  const reads =
-    statement[0]?.kind !== 'keyword' || ['SELECT', 'SHOW', 'EXPLAIN'].some((word) => isWord(statement[0], word))
-  return !reads || statement.some((token) => isWord(token, 'INTO'))
-}
-
-export const isChange = (text: string) => statements(text).some(changes)
-
-/** Whether a text has a password, which nothing may keep. */
-export const hasPassword = (text: string) => tokens(text).some((token) => isWord(token, 'PASSWORD'))
+/** Whether a text may have a password, which nothing may keep. Tokens are not used, since they can be misread. */
+export const hasPassword = (text: string): boolean => /\bpassword\b/i.test(text) || withoutCredentials(text) !== text
 
 /** The same statements with their plan and its cost; `undefined` if there is nothing to explain. */
 export function explained(text: string): string | undefined {

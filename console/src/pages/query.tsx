@@ -1,6 +1,6 @@
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { rangeOf, rangeText, usesRange, withRange } from '../influxql/range'
-import { explained, hasPassword, isChange } from '../influxql/statements'
+import { explained, hasPassword } from '../influxql/statements'
 import { askFirst } from '../parts/change'
 import { Editor } from '../parts/editor'
 import { History, type Question, remember } from '../parts/history'
@@ -11,9 +11,13 @@ import { DatabaseSelect, PolicySelect, useDatabase } from '../parts/target'
 import { Run } from '../result/run'
 import { go, link } from '../route'
 import { choicesAt } from '../server/choices'
+import { needsConfirmation } from '../server/query'
 
 const RANGE = '1h'
 const EXAMPLE = 'SELECT mean("usage") FROM "cpu" WHERE $time GROUP BY time($interval), "host"'
+
+/** Only a click on Run or Explain opens the confirmation. A link or the history just fills the editor. */
+type OnChange = 'ask' | 'skip'
 
 const rangeIn = (question: Question) => rangeOf(question.range ?? RANGE) ?? { last: RANGE }
 
@@ -25,16 +29,25 @@ export function Query({ parameters }: { parameters: Question }) {
   const { q: text = '', rp: policy = '' } = draft
   const range = rangeIn(draft)
 
-  const start = (text: string, question: Question) => {
-    const next = new Run(withRange(text, rangeIn(question)), { database: question.db ?? database, policy: question.rp })
-    setRun(next)
+  /** Runs a text read-only. If the node says that it would change something, `onChange` decides what follows. */
+  const start = async (text: string, question: Question, onChange: OnChange) => {
+    const statements = withRange(text, rangeIn(question))
+    const target = { database: question.db ?? database, policy: question.rp }
+    const attempt = new Run(statements, target, false)
+    setRun(attempt)
+    await attempt.go()
+    if (!needsConfirmation(attempt.progress.value.error)) return
+    setRun(undefined)
+    if (onChange === 'skip' || !(await askFirst('Run it', statements, async () => {}))) return
+    const confirmed = new Run(statements, target, true)
+    setRun(confirmed)
+    await confirmed.go()
     // There may be a new database.
-    void next.go().then(() => isChange(text) && databases.again())
+    databases.again()
   }
-  const submit = async (question: Question) => {
+  const submit = (question: Question, onChange: OnChange) => {
     const text = question.q ?? ''
-    if (isChange(text) && !(await askFirst('Run it', withRange(text, rangeIn(question)), async () => {}))) return
-    start(text, question)
+    void start(text, question, onChange)
     // Neither the address nor the history may have a password.
     if (hasPassword(text)) return
     const whole = { ...question, db: question.db ?? database }
@@ -48,12 +61,12 @@ export function Query({ parameters }: { parameters: Question }) {
     if (given === address.current) return
     address.current = given
     setDraft(parameters)
-    if (!parameters.q || isChange(parameters.q)) {
+    if (!parameters.q) {
       setRun(undefined)
       return
     }
-    remember(parameters)
-    start(parameters.q, parameters)
+    if (!hasPassword(parameters.q)) remember(parameters)
+    void start(parameters.q, parameters, 'skip')
   }, [parameters])
   useEffect(() => () => run?.stop(), [run])
 
@@ -61,19 +74,18 @@ export function Query({ parameters }: { parameters: Question }) {
   const choose = (part: Question) => {
     const next = { ...draft, ...part }
     setDraft(next)
-    if (run && text === parameters.q && !isChange(text)) void submit(next)
+    if (run && text === parameters.q && !run.isConfirmed) submit(next, 'skip')
   }
   /** Asks once more, unless that would change something. */
   const recall = (question: Question) => {
     setDraft(question)
-    if (isChange(question.q ?? '')) setRun(undefined)
-    else void submit(question)
+    submit(question, 'skip')
   }
   const explain = explained(text)
   return (
     <>
       <h1 class="hidden">Query</h1>
-      <form class="ask" onSubmit={(event) => (event.preventDefault(), void submit(draft))}>
+      <form class="ask" onSubmit={(event) => (event.preventDefault(), submit(draft, 'ask'))}>
         <div class="tools">
           <DatabaseSelect database={database} all={databases.value ?? []} onChange={(db) => choose({ db, rp: '' })} />
           <PolicySelect database={database} policy={policy} onChange={(rp) => choose({ rp })} />
@@ -84,7 +96,7 @@ export function Query({ parameters }: { parameters: Question }) {
           />
           <div class="tools actions">
             <History onChoose={recall} />
-            <button type="button" disabled={!explain} onClick={() => start(explain!, draft)}>
+            <button type="button" disabled={!explain} onClick={() => void start(explain!, draft, 'ask')}>
               Explain
             </button>
             <button class="primary" disabled={!text.trim()} title="Ctrl+Enter or ⌘+Enter">
@@ -97,7 +109,7 @@ export function Query({ parameters }: { parameters: Question }) {
           label="Statements"
           placeholder={EXAMPLE}
           onChange={(q) => setDraft({ ...draft, q })}
-          onRun={() => void submit(draft)}
+          onRun={() => submit(draft, 'ask')}
           choicesAt={(text, at) => choicesAt(text, at, database)}
         />
       </form>

@@ -1,5 +1,4 @@
 import { count, distance, duration } from '../format'
-import { isChange } from '../influxql/statements'
 import { useLast, useLoaded } from '../loaded'
 import { askFirst } from '../parts/change'
 import { type Column, List } from '../parts/list'
@@ -11,6 +10,7 @@ interface Statement {
   digest: string
   normalized_query: string
   sample_query: string
+  stmt_type: string
   db: string
   exec_count: number
   error_count: number
@@ -86,10 +86,10 @@ export function Statements({ parameters: { sort = 'latency_total' } }: { paramet
 }
 
 /** A statement that only reads is a link to its answer. */
-function Text({ normalized_query: text, sample_query: sample, db, last_error: error }: Statement) {
+function Text({ normalized_query: text, sample_query: sample, db, last_error: error, stmt_type: type }: Statement) {
   return (
     <>
-      {isChange(sample) ? (
+      {!/^(select|explain|show_.*)$/.test(type) ? (
         <code>{text}</code>
       ) : (
         <a href={link('query', { db, q: sample })}>

@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks'
-import { query, type Target } from '../server/query'
+import { execute, type Target } from '../server/query'
 import { Shared, useShared } from '../shared'
 import { Modal } from './modal'
 import { Problem } from './problem'
@@ -16,7 +16,7 @@ const change = new Shared<Change | undefined>(undefined)
 
 /** Shows a statement, and runs it if its user says so. Returns whether it was run. */
 export function askToChange(action: string, statement: string, target: Target = {}): Promise<boolean> {
-  return askFirst(action, statement, () => query(statement, target))
+  return askFirst(action, statement, () => execute({ text: statement, target, isConfirmed: true }))
 }
 
 /** The same for what is run by other means. */

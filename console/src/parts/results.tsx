@@ -1,6 +1,6 @@
 import { useMemo, useState } from 'preact/hooks'
 import { count, counted, duration } from '../format'
-import { isChange, statementTexts } from '../influxql/statements'
+import { statementTexts } from '../influxql/statements'
 import { chartOf } from '../result/lines'
 import { type Progress, type Result, ROWS_MAX, type Run } from '../result/run'
 import { download, FORMATS } from '../server/download'
@@ -24,7 +24,7 @@ function outcome({ state, results, rows, isCut }: Progress, isChange: boolean): 
 export function Results({ run, onRange }: { run: Run; onRange?: OnRange }) {
   const progress = useShared(run.progress)
   const { state, results, error } = progress
-  const changes = isChange(run.text)
+  const changes = run.isConfirmed
   const asked = useMemo(() => statementTexts(run.text), [run])
   return (
     <section aria-label="Results" aria-busy={state === 'running'}>

@@ -36,6 +36,7 @@ export class Run {
   constructor(
     readonly text: string,
     readonly target: Target,
+    readonly isConfirmed: boolean,
   ) {
     this.progress = new Shared(this.now('running'))
   }
@@ -59,7 +60,7 @@ export class Run {
 
   private async read() {
     let shown = this.began
-    for await (const part of stream(this.text, this.target, this.leaving.signal)) {
+    for await (const part of stream(this, this.leaving.signal)) {
       const result = (this.results[part.statement_id] ??= { table: new Table(), messages: [] })
       result.error = part.error
       result.messages.push(...(part.messages ?? []).map((message) => message.text))

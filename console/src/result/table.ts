@@ -1,3 +1,4 @@
+import { withoutCredentials } from '../credentials'
 import type { Cell, Series } from '../server/query'
 
 export interface Column {
@@ -92,8 +93,8 @@ export class Table {
   }
 }
 
-/** A cell as text; empty where there is no value. */
+/** A cell as text; empty where there is no value. The only lists are the destinations of subscriptions. */
 export function cellText(cell: Cell | undefined): string {
   if (cell === null || cell === undefined) return ''
-  return Array.isArray(cell) ? cell.map(cellText).join(', ') : String(cell)
+  return Array.isArray(cell) ? cell.map(cellText).map(withoutCredentials).join(', ') : String(cell)
 }

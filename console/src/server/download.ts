@@ -7,7 +7,7 @@ export const FORMATS = { csv: 'application/csv', json: 'application/json' }
 export async function download(text: string, target: Target, format: keyof typeof FORMATS) {
   // Otherwise, times in CSV are numbers.
   const response = await request('query', {
-    ...callOf(text, target, { time_format: 'rfc3339' }),
+    ...callOf({ text, target }, { time_format: 'rfc3339' }),
     accept: FORMATS[format],
   })
   const url = URL.createObjectURL(await response.blob())

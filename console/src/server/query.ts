@@ -1,5 +1,4 @@
-import { isChange } from '../influxql/statements'
-import { type Call, request } from './request'
+import { type Call, request, RequestError } from './request'
 
 export type Cell = string | number | bigint | boolean | null | Cell[]
 
@@ -23,17 +22,29 @@ export interface Target {
   policy?: string
 }
 
-/** Addresses longer than this are refused by many proxies. */
-const ADDRESS_MAX = 4000
-
-/** The request for statements. The node refuses every change by `GET`, so that none happens by a mistake here. */
-export function callOf(text: string, target: Target, parameters: Call['parameters'] = {}): Call {
-  const all = { db: target.database, rp: target.policy || undefined, ...parameters }
-  if (isChange(text) || text.length > ADDRESS_MAX) {
-    return { method: 'POST', parameters: all, body: new URLSearchParams({ q: text }) }
-  }
-  return { parameters: { ...all, q: text } }
+/** Statements, and whether they may change something. */
+export interface Statements {
+  text: string
+  target: Target
+  /** The user has seen this text and agreed to it. */
+  isConfirmed?: boolean
 }
+
+/**
+ * The request for statements. Unless they are confirmed, the node refuses every change: only its parser knows what a
+ * text does. The text is in the body, because it may contain a password and proxies log addresses.
+ */
+export function callOf({ text, target, isConfirmed }: Statements, parameters: Call['parameters'] = {}): Call {
+  return {
+    method: 'POST',
+    parameters: { db: target.database, rp: target.policy || undefined, ...parameters, read_only: String(!isConfirmed) },
+    body: new URLSearchParams({ q: text }),
+  }
+}
+
+/** Whether the node has executed nothing because the statements would change something. */
+export const needsConfirmation = (error: unknown): boolean =>
+  error instanceof RequestError && error.status === 403 && error.message.startsWith('read-only request')
 
 /** Integers beyond 2^53 keep their digits. */
 export function parse(text: string): { results?: Part[]; error?: string } {
@@ -46,12 +57,17 @@ export function parse(text: string): { results?: Part[]; error?: string } {
 }
 
 /** The series of each statement. Throws if one of them fails. */
-export async function query(text: string, target: Target = {}, signal?: AbortSignal): Promise<Series[][]> {
-  const response = await request('query', { ...callOf(text, target), signal })
+export async function execute(statements: Statements, signal?: AbortSignal): Promise<Series[][]> {
+  const response = await request('query', { ...callOf(statements), signal })
   const { results = [] } = parse(await response.text())
   const failed = results.find((result) => result.error)
   if (failed) throw new Error(failed.error)
   return results.map((result) => result.series ?? [])
+}
+
+/** The same for statements that only read. */
+export function query(text: string, target: Target = {}, signal?: AbortSignal): Promise<Series[][]> {
+  return execute({ text, target }, signal)
 }
 
 /** The rows of the first series of one statement. */

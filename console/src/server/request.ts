@@ -32,6 +32,8 @@ async function send(path: string, call: Call, as: Credentials | undefined): Prom
     if (value !== undefined) url.searchParams.set(name, value)
   }
   const headers = new Headers(call.accept ? { Accept: call.accept } : {})
+  // No page of another origin can send this header, so the node knows its console behind any proxy.
+  headers.set('X-Hyperbytedb-Console', '1')
   if (as) headers.set('Authorization', authorization(as))
   try {
     // With credentials of its own, the browser would open a form of its own.

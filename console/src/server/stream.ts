@@ -1,4 +1,4 @@
-import { callOf, type Part, parse, type Target } from './query'
+import { callOf, type Part, parse, type Statements } from './query'
 import { request } from './request'
 
 /** Rows of one document: few enough to be read without a pause that somebody notices. */
@@ -28,9 +28,9 @@ async function* lines(body: ReadableStream<Uint8Array>): AsyncGenerator<string> 
 }
 
 /** Runs statements and gives parts of their answers as they arrive. */
-export async function* stream(text: string, target: Target, signal: AbortSignal): AsyncGenerator<Part> {
+export async function* stream(statements: Statements, signal: AbortSignal): AsyncGenerator<Part> {
   const parameters = { chunked: 'true', chunk_size: CHUNK_ROWS }
-  const response = await request('query', { ...callOf(text, target, parameters), signal })
+  const response = await request('query', { ...callOf(statements, parameters), signal })
   let began = performance.now()
   for await (const line of lines(response.body!)) {
     if (!line) continue

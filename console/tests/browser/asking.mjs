@@ -1,7 +1,7 @@
 // Questions and their answers, with nothing but a keyboard where that is what the test is about.
 import { readFile } from 'node:fs/promises'
 import { go, isAnswered, withPage } from './browser.mjs'
-import { DATABASE, HOSTS } from './node.mjs'
+import { DATABASE, HOSTS, SUBSCRIBER_PASSWORD } from './node.mjs'
 
 const MEAN = 'SELECT mean("usage") FROM "cpu" WHERE $time GROUP BY time($interval), "host"'
 
@@ -77,6 +77,16 @@ export const a_change_asks_first = (browser, node) =>
     await page.getByRole('dialog').getByText(drop).waitFor()
     await page.keyboard.press('Escape')
     await ask(page, 'SELECT count(usage) FROM cpu')
+  })
+
+export const the_password_of_a_subscription_is_not_shown = (browser, node) =>
+  withPage(browser, node.url, async (page) => {
+    for (const [name, parameters] of [['subscriptions'], ['query', { q: 'SHOW SUBSCRIPTIONS' }]]) {
+      await go(page, name, parameters)
+      if (parameters) await isAnswered(page)
+      await page.getByText('@127.0.0.1').first().waitFor()
+      if ((await page.content()).includes(SUBSCRIBER_PASSWORD)) throw new Error(`${name} shows the password`)
+    }
   })
 
 /** A query whose answer nobody reads goes on until somebody ends it. */

@@ -13,6 +13,8 @@ const QUIET = [
   '--disable-sync',
   '--no-first-run',
 ]
+/** Names for pages of other origins, which lead to the tests' own listeners and nowhere else. */
+const NAMES = ['--host-resolver-rules=MAP *.test 127.0.0.1, MAP *.lan 127.0.0.1', '--no-proxy-server']
 
 function found() {
   const places = process.env.PATH.split(delimiter).flatMap((directory) =>
@@ -23,7 +25,7 @@ function found() {
   return place
 }
 
-export const openBrowser = () => chromium.launch({ executablePath: found(), args: QUIET })
+export const openBrowser = () => chromium.launch({ executablePath: found(), args: [...QUIET, ...NAMES] })
 
 /** Opens a tab for a test. When that ends, the tab fails it for an error, a dialog, or a request to anybody else. */
 export async function withPage(browser, base, test, options = {}) {

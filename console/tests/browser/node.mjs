@@ -4,6 +4,7 @@ import { createServer } from 'node:http'
 /** A name that is a program, if somebody takes it for HTML. */
 export const HOSTILE = '<img src=x onerror=alert(1)>'
 export const DATABASE = 'console-tests'
+export const SUBSCRIBER_PASSWORD = 'hunter2'
 export const HOSTS = 6
 const NAME = `"${HOSTILE}"`
 const LINES_MAX = 10_000
@@ -66,7 +67,7 @@ export async function fill(node, rows) {
     `CREATE CONTINUOUS QUERY ${NAME} ON "${DATABASE}" BEGIN SELECT mean("usage") INTO "hourly" FROM "cpu" GROUP BY time(1h) END`,
   )
   await node.query(
-    `CREATE SUBSCRIPTION ${NAME} ON "${DATABASE}"."autogen" DESTINATIONS ALL 'http://127.0.0.1:${subscriber.address().port}'`,
+    `CREATE SUBSCRIPTION ${NAME} ON "${DATABASE}"."autogen" DESTINATIONS ALL 'http://relay:${SUBSCRIBER_PASSWORD}@127.0.0.1:${subscriber.address().port}'`,
   )
   return async () => {
     await remove()
