@@ -133,3 +133,24 @@ fn a_node_that_is_away_does_not_bring_a_dropped_field_back() {
         cluster.wait_equal(at);
     }
 }
+
+#[test]
+fn casts_and_parentheses_in_a_delete_take_effect() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    client.write(
+        "d",
+        "m,site=a,v=x v=1 1\nm,site=a,v=y v=2 2\nm,site=b,v=y v=3 3",
+    );
+    for condition in ["site::field = 'a'", "site::string = 'a'"] {
+        let refusal = client.refusal("d", &format!("DELETE FROM m WHERE {condition}"));
+        assert!(refusal.contains("fields not supported"), "{refusal}");
+    }
+    let _deleted = client.query(
+        "d",
+        "DELETE FROM m WHERE v::tag = 'x'; DELETE FROM m WHERE (time) > 2",
+    );
+    assert_eq!(client.rows("d", "SELECT v::field FROM m"), [[2, 2]]);
+}

@@ -2,9 +2,9 @@
 
 use chrono_tz::Tz;
 
-use crate::ast::{CreateContinuousQuery, Expr, SelectStatement};
+use crate::ast::{CreateContinuousQuery, Expr, SelectStatement, Source};
 use crate::period::Period;
-use crate::reduce::reduce_constant;
+use crate::reduce::reduce_dimension;
 use crate::time_literal::{find_zone, parse_time};
 
 /// The seconds from the year 1 to 1970. InfluxDB aligns buckets to the year 1 if their offset is a point in time.
@@ -44,29 +44,25 @@ impl Interval {
 }
 
 impl SelectStatement {
-    /// The length of the buckets and the expression of their offset, if there is one. `None` without a valid `time(…)`.
-    pub fn group_by_interval(&self) -> Option<(i64, Option<Expr>)> {
-        let mut args = self.time_arguments()?.iter().map(reduce_constant);
-        let (every, offset, further) = (args.next()?, args.next(), args.next());
-        match every {
-            Expr::Duration(every) if every > 0 && further.is_none() => Some((every, offset)),
-            _ => None,
-        }
-    }
-
-    /// The buckets with their offset evaluated. The offset may be a duration, `now()` or a point in time, which is in
-    /// the statement's time zone.
+    /// The buckets with their offset evaluated; `None` without a valid `time(…)`. The offset may be a duration, `now()`
+    /// or a point in time, which is in the statement's time zone.
     pub fn interval_at(&self, now: i64) -> Option<Interval> {
-        if let Some([Expr::Months(months)]) = self.time_arguments() {
-            return Some(Interval {
-                every: MONTH * i64::from(*months),
-                offset: 0,
-                months: *months,
-            });
-        }
-        let (every, offset) = self.group_by_interval()?;
-        let zone = self.zone();
-        let offset = offset.map_or(Some(0), |offset| offset_of(&offset, every, now, zone));
+        let mut dimensions = self.dimensions.iter().map(reduce_dimension);
+        let call = dimensions.find(Expr::is_time_call)?;
+        let (every, offset) = match time_arguments(&call)? {
+            [Expr::Months(months)] => {
+                return Some(Interval {
+                    every: MONTH * i64::from(*months),
+                    offset: 0,
+                    months: *months,
+                });
+            }
+            [Expr::Duration(every @ 1..)] => (*every, None),
+            [Expr::Duration(every @ 1..), offset] => {
+                (*every, offset_of(offset, *every, now, self.zone()))
+            }
+            _ => return None,
+        };
         Some(Interval {
             every,
             offset: offset.unwrap_or(0),
@@ -74,14 +70,35 @@ impl SelectStatement {
         })
     }
 
+    /// Replaces `now()` as the offset of the buckets, also in subqueries, so that every execution has the same buckets.
+    pub fn pin_offsets(&mut self, now: i64) {
+        let interval = self.interval_at(now);
+        for dimension in &mut self.dimensions {
+            let mut reduced = reduce_dimension(dimension);
+            if let Expr::Call { args, .. } = &mut reduced
+                && let ([_, offset], Some(interval)) = (args.as_mut_slice(), interval)
+                && matches!(offset, Expr::Call { name, args } if name == "now" && args.is_empty())
+            {
+                *offset = Expr::Duration(interval.offset);
+                *dimension = reduced;
+            }
+        }
+        for source in &mut self.sources {
+            if let Source::Subquery(inner) = source {
+                inner.pin_offsets(now);
+            }
+        }
+    }
+
     /// The time zone of `tz('…')`.
     pub fn zone(&self) -> Option<Tz> {
         self.timezone.as_deref().and_then(find_zone)
     }
 
-    /// The length of the interval; 0 without one.
+    /// The length of the interval as written; 0 without one. Like InfluxDB, continuous queries refuse an interval that
+    /// is in parentheses or computed.
     pub(crate) fn group_by_period(&self) -> Result<Period, IntervalError> {
-        match self.time_arguments() {
+        match self.dimensions.iter().find_map(time_arguments) {
             None => Ok(Period::Fixed(0)),
             Some([Expr::Duration(every)] | [Expr::Duration(every), _]) => Ok(Period::Fixed(*every)),
             Some([Expr::Months(months)]) => Ok(Period::Months(*months)),
@@ -89,14 +106,13 @@ impl SelectStatement {
             Some(_) => Err(IntervalError::ArgumentCount),
         }
     }
+}
 
-    fn time_arguments(&self) -> Option<&[Expr]> {
-        self.dimensions
-            .iter()
-            .find_map(|dimension| match dimension {
-                Expr::Call { name, args } if name == "time" => Some(args.as_slice()),
-                _ => None,
-            })
+/// The arguments of `time(…)`; `None` for any other expression.
+fn time_arguments(dimension: &Expr) -> Option<&[Expr]> {
+    match dimension {
+        Expr::Call { name, args } if name == "time" => Some(args),
+        _ => None,
     }
 }
 
@@ -140,6 +156,8 @@ mod tests {
         for (dimension, every, offset) in [
             ("time(1h)", HOUR, 0),
             ("host, time(1h * 2)", 2 * HOUR, 0),
+            ("(time(1h))", HOUR, 0),
+            ("((time((1h), (15m))))", HOUR, HOUR / 4),
             ("time(1h, -15m)", HOUR, -HOUR / 4),
             ("time(1h, 75m)", HOUR, HOUR / 4),
             ("time(1h, now())", HOUR, HOUR / 2),

@@ -127,8 +127,10 @@ fn split(condition: &Expr, env: Env) -> Result<(Option<Value>, TimeRange), Condi
             };
             Ok((rest, left_range.intersect(right_range)))
         }
-        Expr::Binary { op, lhs, rhs } if lhs.is_time() => Ok((None, bound(*op, rhs, env)?)),
-        Expr::Binary { op, lhs, rhs } if rhs.is_time() => {
+        Expr::Binary { op, lhs, rhs } if lhs.without_parentheses().is_time() => {
+            Ok((None, bound(*op, rhs, env)?))
+        }
+        Expr::Binary { op, lhs, rhs } if rhs.without_parentheses().is_time() => {
             Ok((None, bound(mirrored(*op), lhs, env)?))
         }
         Expr::Binary { .. } => Ok((Some(fold(condition, env)), TimeRange::default())),

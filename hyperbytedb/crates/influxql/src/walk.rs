@@ -25,6 +25,15 @@ impl Expr {
         found
     }
 
+    /// The expression inside any number of enclosing parentheses.
+    pub(crate) fn without_parentheses(&self) -> &Expr {
+        let mut expr = self;
+        while let Expr::Paren(inner) = expr {
+            expr = inner;
+        }
+        expr
+    }
+
     /// Returns true for `time(…)`, as in `GROUP BY time(1h)`.
     pub fn is_time_call(&self) -> bool {
         matches!(self, Expr::Call { name, .. } if name == "time")

@@ -1,6 +1,7 @@
 //! The `SHOW …` statements that the schema answers.
 
 mod cardinality;
+mod casts;
 mod predicate;
 mod series;
 mod tags;

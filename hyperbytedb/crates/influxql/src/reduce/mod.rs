@@ -48,8 +48,9 @@ pub fn reduce_field(expr: &Expr) -> Expr {
     fold(expr, env).unwrapped().into_expr()
 }
 
-/// Folds the constant parts of an expression without calling functions.
-pub(crate) fn reduce_constant(expr: &Expr) -> Expr {
+/// Folds the constant parts of a `GROUP BY` term and removes redundant parentheses. Everything that interprets a term
+/// must look at this form: the tree keeps the parentheses so that a statement is printed as it was written.
+pub fn reduce_dimension(expr: &Expr) -> Expr {
     fold(expr, Env::default()).unwrapped().into_expr()
 }
 

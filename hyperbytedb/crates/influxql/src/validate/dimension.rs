@@ -3,7 +3,7 @@
 use super::{Result, ValidateError};
 use crate::ast::{Expr, SelectStatement};
 use crate::interval::MONTH;
-use crate::reduce::reduce_constant;
+use crate::reduce::reduce_dimension;
 use crate::time_literal::{looks_like_time, parse_time};
 use crate::time_range::ConditionError;
 
@@ -11,28 +11,42 @@ const OFFSET_KIND: &str = "time dimension offset must be duration or now()";
 
 /// Returns the interval in nanoseconds; 0 without one.
 pub(super) fn check_dimensions(select: &SelectStatement) -> Result<i64> {
-    let mut interval = 0;
+    let mut interval = None;
     for dimension in &select.dimensions {
-        match &reduce_constant(dimension) {
-            time if time.is_time() => {
-                return refused("time() is a function and expects at least one argument");
-            }
-            Expr::VarRef { .. } | Expr::Wildcard(_) | Expr::Regex(_) => {}
-            Expr::Call { name, args } if name == "time" => {
-                interval = check_time(args, interval, select)?;
-            }
-            Expr::Call { .. } => return refused("only time() calls allowed in dimensions"),
-            _ => return refused("only time and tag dimensions allowed"),
+        if let Some(args) = check_dimension(&reduce_dimension(dimension))? {
+            interval = Some(check_time(args, interval.is_some(), select)?);
         }
     }
-    Ok(interval)
+    Ok(interval.unwrap_or(0))
 }
 
-fn refused(message: &'static str) -> Result<i64> {
+/// Checks a reduced `GROUP BY` term of `SHOW … CARDINALITY`.
+///
+/// # Errors
+/// When the term is not a tag, a wildcard or a regular expression.
+pub fn validate_count_dimension(dimension: &Expr) -> Result<()> {
+    match check_dimension(dimension)? {
+        Some(_) => refused("cardinalities can be grouped by tags only, not by time()"),
+        None => Ok(()),
+    }
+}
+
+/// Checks the kind of a reduced term, and returns its arguments if it is `time(…)`.
+fn check_dimension(dimension: &Expr) -> Result<Option<&[Expr]>> {
+    match dimension {
+        time if time.is_time() => refused("time() is a function and expects at least one argument"),
+        Expr::VarRef { .. } | Expr::Wildcard(_) | Expr::Regex(_) => Ok(None),
+        Expr::Call { name, args } if name == "time" => Ok(Some(args)),
+        Expr::Call { .. } => refused("only time() calls allowed in dimensions"),
+        _ => refused("only time and tag dimensions allowed"),
+    }
+}
+
+fn refused<T>(message: &'static str) -> Result<T> {
     Err(ValidateError::Dimension(message))
 }
 
-fn check_time(args: &[Expr], interval: i64, select: &SelectStatement) -> Result<i64> {
+fn check_time(args: &[Expr], is_repeated: bool, select: &SelectStatement) -> Result<i64> {
     let (every, offset) = match args {
         [every] => (every, None),
         [every, offset] => (every, Some(offset)),
@@ -46,7 +60,7 @@ fn check_time(args: &[Expr], interval: i64, select: &SelectStatement) -> Result<
         }
         _ => return refused("time dimension must have duration argument"),
     };
-    if interval != 0 {
+    if is_repeated {
         return refused("multiple time dimensions not allowed");
     }
     match offset {

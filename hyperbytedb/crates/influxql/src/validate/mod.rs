@@ -10,6 +10,7 @@ mod function;
 #[cfg(test)]
 mod tests;
 
+pub use dimension::validate_count_dimension;
 pub use error::ValidateError;
 
 use crate::ast::{Expr, Fill, SelectStatement, Source};
@@ -194,6 +195,18 @@ fn check_condition(expr: &Expr) -> Result<()> {
             };
             argument::check_count(name, args, expected)?;
             deeper(|| args.iter().try_for_each(check_condition))
+        }
+        // InfluxDB checks nothing inside parentheses, where `log()` therefore works with its two arguments.
+        Expr::Paren(inner) => {
+            let mut invalid = None;
+            inner.walk(&mut |part| {
+                if matches!(part, Expr::Call { name, .. } if !is_math_function(name)) {
+                    invalid.get_or_insert(part);
+                }
+            });
+            invalid.map_or(Ok(()), |call| {
+                Err(ValidateError::CallInCondition(call.to_string()))
+            })
         }
         _ => Ok(()),
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use influxql::ast::{Expr, ShowCardinality, ShowTagValuesCardinality};
-
+use influxql::{reduce_dimension, validate_count_dimension};
 use storage::SeriesFilter;
 
 use super::predicate::Predicate;
@@ -78,14 +78,16 @@ impl Show<'_> {
     ) -> Result<Vec<String>, QueryError> {
         let mut keys = BTreeSet::new();
         for dimension in &statement.dimensions {
-            let pattern = match dimension {
+            let dimension = reduce_dimension(dimension);
+            validate_count_dimension(&dimension)
+                .map_err(|error| QueryError::Invalid(error.to_string()))?;
+            let pattern = match &dimension {
                 Expr::VarRef { name, .. } => {
                     keys.insert(name.clone());
                     continue;
                 }
-                Expr::Wildcard(_) => None,
                 Expr::Regex(pattern) => Some(compile_regex(pattern)?),
-                _ => continue,
+                _wildcard => None,
             };
             for name in self.named(database, None, wanted) {
                 let all = SeriesFilter::Const(true);

@@ -9,9 +9,14 @@ use crate::expression::compile_regex;
 use crate::schema::{Selection, TagValuesWanted};
 
 use super::Show;
+use super::casts::{cast_to_tag, replace_field_comparisons};
 
 /// A condition on tags. The tag `_name` is the measurement, `_tagKey` the listed key.
-pub(super) struct Predicate(SeriesFilter);
+pub(super) struct Predicate {
+    filter: SeriesFilter,
+    /// The names with `::tag`, which mean a tag even if a field has the same name.
+    cast_to_tag: Vec<String>,
+}
 
 const NAME: &str = "_name";
 const TAG_KEY: &str = "_tagKey";
@@ -22,10 +27,21 @@ impl Predicate {
     /// # Errors
     /// [`QueryError::Invalid`] when tags do not support an operator.
     pub(super) fn new(condition: Option<&Expr>) -> Result<Predicate, QueryError> {
-        match condition {
-            Some(condition) => build(condition, LEVELS_MAX).map(Predicate),
-            None => Ok(Predicate(SeriesFilter::Const(true))),
-        }
+        // A comparison with a field restricts points, not series.
+        let condition = condition.map(|condition| replace_field_comparisons(condition, true));
+        Predicate::build_with(condition.as_ref(), build)
+    }
+
+    fn build_with(
+        condition: Option<&Expr>,
+        build: fn(&Expr, usize) -> Result<SeriesFilter, QueryError>,
+    ) -> Result<Predicate, QueryError> {
+        let always = Expr::Boolean(true);
+        let condition = condition.unwrap_or(&always);
+        Ok(Predicate {
+            filter: build(condition, LEVELS_MAX)?,
+            cast_to_tag: cast_to_tag(condition),
+        })
     }
 
     /// The condition of a statement that lists measurements. Comparisons with `=` and `!=` must have a tag on the left
@@ -35,7 +51,7 @@ impl Predicate {
     /// [`QueryError::Invalid`] for any other comparison.
     pub(super) fn of_measurements(condition: Option<&Expr>) -> Result<Predicate, QueryError> {
         condition.map_or(Ok(()), check_sides)?;
-        Predicate::new(condition)
+        Predicate::build_with(condition, build)
     }
 
     /// The condition of a statement that counts. A comparison that tags do not support matches no series instead of
@@ -44,16 +60,17 @@ impl Predicate {
     /// # Errors
     /// [`QueryError::Invalid`] when the expression is not a condition.
     pub(super) fn of_count(condition: Option<&Expr>) -> Result<Predicate, QueryError> {
-        match condition {
-            Some(condition) => build_for_count(condition, LEVELS_MAX).map(Predicate),
-            None => Ok(Predicate(SeriesFilter::Const(true))),
-        }
+        let condition = condition.map(|condition| replace_field_comparisons(condition, false));
+        Predicate::build_with(condition.as_ref(), build_for_count)
     }
 
     /// Also requires that a series has every tag that is compared, even with `!=` and `!~`. No measurement has a tag
     /// `_name`.
     pub(super) fn where_present(self) -> Predicate {
-        Predicate(where_present(self.0))
+        Predicate {
+            filter: where_present(self.filter),
+            ..self
+        }
     }
 
     /// The condition on the listed series of a measurement. Comparisons with fields match every series, as in InfluxDB,
@@ -63,27 +80,31 @@ impl Predicate {
         measurement: &str,
         is_field: &dyn Fn(&str) -> bool,
     ) -> SeriesFilter {
-        let filter = with_name(&without_fields(&self.0, is_field), measurement);
+        let is_field = |key: &str| !self.cast_to_tag.iter().any(|tag| tag == key) && is_field(key);
+        let filter = with_name(&without_fields(&self.filter, &is_field), measurement);
         without_tag_key(&filter)
     }
 
     /// The condition on the series of a measurement.
     pub(super) fn of(&self, measurement: &str) -> SeriesFilter {
-        without_tag_key(&with_name(&self.0, measurement))
+        without_tag_key(&with_name(&self.filter, measurement))
     }
 
     /// The part of the condition that applies to the series when a statement lists tags. As in InfluxDB, comparisons
     /// with the measurement or the listed key are removed wherever they occur, and must hold in addition.
     pub(super) fn of_tags(&self) -> Predicate {
-        let of_series = part_of(&self.0, &|keys| {
+        let of_series = part_of(&self.filter, &|keys| {
             !keys.iter().any(|key| key == NAME || key == TAG_KEY)
         });
-        Predicate(of_series.unwrap_or(SeriesFilter::Const(true)))
+        Predicate {
+            filter: of_series.unwrap_or(SeriesFilter::Const(true)),
+            cast_to_tag: self.cast_to_tag.clone(),
+        }
     }
 
     /// Returns true if the measurement matches the comparisons with its name.
     pub(super) fn passes_name(&self, measurement: &str) -> bool {
-        let of_name = part_of(&self.0, &|keys| keys.iter().any(|key| key == NAME));
+        let of_name = part_of(&self.filter, &|keys| keys.iter().any(|key| key == NAME));
         of_name.is_none_or(|filter| {
             filter.matches(&|key| match key {
                 NAME => measurement,
@@ -94,7 +115,7 @@ impl Predicate {
 
     /// Returns true if a listed key matches the comparisons with `_tagKey`.
     pub(super) fn passes_key(&self, key: &str) -> bool {
-        let of_key = part_of(&self.0, &|keys| keys.iter().any(|key| key == TAG_KEY));
+        let of_key = part_of(&self.filter, &|keys| keys.iter().any(|key| key == TAG_KEY));
         of_key.is_none_or(|filter| {
             filter.matches(&|own| match own {
                 TAG_KEY => key,
@@ -105,7 +126,7 @@ impl Predicate {
 
     /// Returns true if the condition matches one tag while all others are empty.
     pub(super) fn passes_alone(&self, measurement: &str, key: &str, value: &str) -> bool {
-        self.0.matches(&|wanted| match wanted {
+        self.filter.matches(&|wanted| match wanted {
             NAME => measurement,
             _ if wanted == key => value,
             _ => "",
@@ -123,11 +144,11 @@ impl Predicate {
         database: &str,
         measurement: &str,
     ) -> Result<bool, QueryError> {
-        show.measurement_passes(database, measurement, &self.0)
+        show.measurement_passes(database, measurement, &self.filter)
     }
 
     pub(super) fn is_always_true(&self) -> bool {
-        matches!(self.0, SeriesFilter::Const(true))
+        matches!(self.filter, SeriesFilter::Const(true))
     }
 }
 

@@ -1,0 +1,43 @@
+//! Casts in the conditions of `SHOW` statements, which tell a tag from a field of the same name.
+
+use influxql::ast::{BinaryOp, DataType, Expr};
+use influxql::deeper;
+
+/// The names that a condition casts to tags.
+pub(super) fn cast_to_tag(condition: &Expr) -> Vec<String> {
+    let mut names = Vec::new();
+    condition.walk(&mut |part| {
+        if let Expr::VarRef {
+            name,
+            cast: Some(DataType::Tag),
+        } = part
+        {
+            names.push(name.clone());
+        }
+    });
+    names
+}
+
+/// Replaces each comparison that casts a name to a field by a constant.
+pub(super) fn replace_field_comparisons(condition: &Expr, value: bool) -> Expr {
+    let part = |part: &Expr| Box::new(deeper(|| replace_field_comparisons(part, value)));
+    let is_field = |side: &Expr| matches!(side, Expr::VarRef { cast: Some(cast), .. } if *cast != DataType::Tag);
+    match condition {
+        Expr::Paren(inner) => Expr::Paren(part(inner)),
+        Expr::Binary {
+            op: op @ (BinaryOp::And | BinaryOp::Or),
+            lhs,
+            rhs,
+        } => Expr::Binary {
+            op: *op,
+            lhs: part(lhs),
+            rhs: part(rhs),
+        },
+        Expr::Binary {
+            op: BinaryOp::Eq | BinaryOp::NotEq | BinaryOp::EqRegex | BinaryOp::NotEqRegex,
+            lhs,
+            rhs,
+        } if is_field(lhs) || is_field(rhs) => Expr::Boolean(value),
+        other => other.clone(),
+    }
+}
