@@ -1,10 +1,12 @@
 //! Tests the whole pipeline on an in-memory database against recorded answers of InfluxDB.
 
+mod calendar;
 mod encode;
 mod explain;
 mod limits;
 mod memory;
 mod pushdown;
+mod redundant_syntax;
 mod select;
 mod show;
 

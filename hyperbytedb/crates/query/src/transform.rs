@@ -19,9 +19,9 @@ use crate::window::Buckets;
 /// A function over the ordered values of a group.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Transform {
-    /// The change per `unit` nanoseconds.
+    /// The change per `unit` nanoseconds. Without a unit, per bucket, or per second if there are no buckets.
     Derivative {
-        unit: i64,
+        unit: Option<i64>,
         non_negative: bool,
     },
     Difference {
@@ -98,7 +98,7 @@ impl Transform {
         let series = series.without_nulls()?;
         Ok(match self {
             Transform::Derivative { unit, non_negative } => {
-                derivative(&series, *unit, *non_negative, buckets.ascending)
+                derivative(&series, *unit, *non_negative, buckets)
             }
             Transform::Difference { non_negative } => difference(&series, *non_negative),
             Transform::MovingAverage(n) => moving_average(&series, *n),
@@ -182,17 +182,25 @@ fn steps(series: &Series) -> impl Iterator<Item = (usize, usize)> + '_ {
     })
 }
 
-fn derivative(series: &Series, unit: i64, non_negative: bool, ascending: bool) -> Series {
+fn derivative(series: &Series, unit: Option<i64>, non_negative: bool, buckets: &Buckets) -> Series {
+    const SECOND: i64 = 1_000_000_000;
+    let unit = unit.or((buckets.every == 0).then_some(SECOND));
     let points = steps(series).filter_map(|(before, after)| {
         let change = rise(&series.values, before, after);
         if non_negative && change < 0.0 {
             return None;
         }
-        let mut time = series.times[after].wrapping_sub(series.times[before]);
-        if !ascending {
-            time = -time;
-        }
-        Some((series.times[after], change / (time as f64 / unit as f64)))
+        let (from, to) = (series.times[before], series.times[after]);
+        let distance = match unit {
+            Some(unit) => to.wrapping_sub(from) as f64 / unit as f64,
+            None => buckets.distance(from, to),
+        };
+        let distance = if buckets.ascending {
+            distance
+        } else {
+            -distance
+        };
+        Some((to, change / distance))
     });
     of_floats(points.collect())
 }

@@ -129,6 +129,47 @@ impl Buckets {
         }
     }
 
+    /// The distance between two times in buckets. Months count as one each, whatever their length.
+    #[must_use]
+    pub fn distance(&self, from: i64, to: i64) -> f64 {
+        let Some(months) = self.by_months() else {
+            return to.wrapping_sub(from) as f64 / self.every as f64;
+        };
+        let fraction = |time: i64| {
+            let (start, end) = months.window(time);
+            time.abs_diff(start) as f64 / end.abs_diff(start).max(1) as f64
+        };
+        (months.number(to) - months.number(from)) as f64 + fraction(to) - fraction(from)
+    }
+
+    /// The time range with one more bucket before its first, for functions that need the previous bucket. A range
+    /// without a bound keeps none.
+    ///
+    /// InfluxDB moves the bound by `every`, so a range that begins inside a bucket gets the same part of the previous
+    /// one. A range that begins with a bucket gets exactly the previous one, also if a clock change altered its length.
+    #[must_use]
+    pub fn with_one_more(&self) -> TimeBounds {
+        let mut time = self.time;
+        if self.ascending && time.min > MIN_TIME {
+            let start = self.window(time.min).0;
+            time.min = if self.months > 0 || start == time.min {
+                self.window(start.saturating_sub(1)).0
+            } else {
+                time.min.saturating_sub(self.every)
+            }
+            .max(MIN_TIME);
+        } else if !self.ascending && time.max < MAX_TIME {
+            let end = self.window(time.max).1;
+            time.max = if self.months > 0 || end == time.max + 1 {
+                self.window(end).1 - 1
+            } else {
+                time.max.saturating_add(self.every)
+            }
+            .min(MAX_TIME);
+        }
+        time
+    }
+
     fn without_zone(&self, time: i64) -> (i64, i64) {
         let time = time.saturating_sub(self.offset);
         let into = time.rem_euclid(self.every);

@@ -1,0 +1,94 @@
+//! Functions over buckets whose lengths differ: months, and days with a clock change.
+
+use super::memory::Memory;
+use super::{SECOND, run};
+use crate::expression::value::Value;
+
+const DAY: i64 = 86_400;
+/// 2026-01-01T00:00:00Z, in seconds.
+const NEW_YEAR: i64 = 1_767_225_600;
+
+fn with_points(points: impl IntoIterator<Item = (i64, f64)>) -> Memory {
+    let mut memory = Memory::with_database("db");
+    for (seconds, value) in points {
+        let fields = [("v".to_owned(), Value::Float(value))];
+        let tags = std::iter::empty().collect();
+        memory.write("db", "autogen", "m", &tags, &fields, seconds * SECOND);
+    }
+    memory
+}
+
+/// The second column of a result, joined by spaces.
+fn values(memory: &Memory, query: &str) -> String {
+    let result = run(memory, query);
+    let (_, rows) = result.split_once("\"values\":[[").expect(&result);
+    let rows = rows.trim_end_matches([']', '}']).split("],[");
+    let values = rows.filter_map(|row| Some(row.split_once(',')?.1));
+    values.collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn derivative_by_months_is_the_change_per_bucket() {
+    // The ends of January to March and of May, and a day of the next year.
+    let days = [
+        (30, 100.0),
+        (58, 162.0),
+        (89, 246.0),
+        (150, 2.0),
+        (400, 9.0),
+    ];
+    let memory = with_points(days.map(|(day, value)| (NEW_YEAR + day * DAY, value)));
+    let months = "FROM m WHERE time >= '2026-02-01' AND time < '2026-06-01' GROUP BY time(1mo)";
+    let years = "FROM m WHERE time >= '2027-01-01' AND time < '2028-01-01' GROUP BY time(1y)";
+    for (query, expected) in [
+        (format!("derivative(last(v)) {months}"), "62 84 -122"),
+        (
+            format!("non_negative_derivative(last(v)) {months}"),
+            "62 84",
+        ),
+        (
+            format!("derivative(last(v)) {months} tz('America/New_York')"),
+            "62 84 -122",
+        ),
+        (
+            format!("derivative(last(v)) {months} ORDER BY time DESC"),
+            "122 -84",
+        ),
+        // With a unit, the true time between the buckets counts.
+        (format!("derivative(last(v), 1d) {months}"), "2 3 -4"),
+        (format!("derivative(last(v)) {years}"), "7"),
+    ] {
+        assert_eq!(
+            values(&memory, &format!("SELECT {query}")),
+            expected,
+            "{query}"
+        );
+    }
+}
+
+#[test]
+fn derivative_of_points_in_a_monthly_subquery_uses_the_length_of_the_month() {
+    // A quarter of February lies between the points.
+    let memory = with_points([(NEW_YEAR + 31 * DAY, 0.0), (NEW_YEAR + 38 * DAY, 5.0)]);
+    let query = "SELECT max(d) FROM (SELECT derivative(v) AS d FROM m) \
+        WHERE time >= '2026-02-01' AND time < '2026-03-01' GROUP BY time(1mo)";
+    assert_eq!(values(&memory, query), "20");
+}
+
+#[test]
+fn difference_after_a_clock_change_reads_exactly_the_previous_day() {
+    let memory = with_points((0..365 * 24).map(|hour| (NEW_YEAR + hour * 3600, 1.0)));
+    // March 29 has 23 hours, October 25 has 25.
+    for (from, to, order, expected) in [
+        ("2026-03-30", "2026-03-31", "ASC", "1"),
+        ("2026-10-26", "2026-10-27", "ASC", "-1"),
+        ("2026-03-28", "2026-03-29", "DESC", "1"),
+        ("2026-10-24", "2026-10-25", "DESC", "-1"),
+    ] {
+        let query = format!(
+            "SELECT difference(count(v)) FROM m WHERE time >= '{from}' AND time < '{to}' \
+             GROUP BY time(1d) ORDER BY time {order} tz('Europe/Berlin')"
+        );
+        assert_eq!(values(&memory, &query), expected, "{query}");
+    }
+}
