@@ -129,6 +129,11 @@ impl Planner<'_> {
             field.expr = reduce_field(&field.expr);
             call_distinct(&mut field.expr);
         }
+        statement.dimensions = select
+            .dimensions
+            .iter()
+            .map(influxql::reduce_dimension)
+            .collect();
         let sources = self.sources(&statement.sources)?;
         let schema = types::SourceColumns::of(&sources);
         for field in &mut statement.fields {

@@ -10,7 +10,7 @@ use crate::error::QueryError;
 use crate::expression::{call_type, expression_type};
 use crate::scan::{Percent, TimeBounds};
 use crate::transform::{Average, Transform, Warmup};
-use crate::window::{Buckets, MAX_TIME, MIN_TIME};
+use crate::window::Buckets;
 
 /// Builds the evaluation steps for the calls of one statement.
 pub struct Builder {
@@ -190,10 +190,12 @@ impl Builder {
             Some(Expr::Duration(unit)) => *unit,
             _ => default,
         };
-        let per = every.unwrap_or(1_000_000_000);
         let transform = match name {
             "derivative" | "non_negative_derivative" => Transform::Derivative {
-                unit: unit(per),
+                unit: match args.get(1) {
+                    Some(Expr::Duration(unit)) => Some(*unit),
+                    _ => None,
+                },
                 non_negative: name.starts_with("non_"),
             },
             "difference" | "non_negative_difference" => Transform::Difference {
@@ -225,7 +227,7 @@ impl Builder {
             Transform::CumulativeSum | Transform::Integral { .. } | Transform::HoltWinters { .. }
         );
         let input_time = match self.interval {
-            Some(_) if looks_back => self.one_bucket_more(time),
+            Some(_) if looks_back => self.buckets(time).with_one_more(),
             _ => time,
         };
         let argument = &args[0];
@@ -236,31 +238,6 @@ impl Builder {
             transform,
             buckets: self.buckets(time),
         })
-    }
-
-    /// Extends the range by one bucket, because the first bucket needs the one before it. A range without a bound keeps
-    /// none.
-    fn one_bucket_more(&self, time: TimeBounds) -> TimeBounds {
-        let buckets = self.buckets(time);
-        let mut time = time;
-        if self.ascending {
-            if time.min > MIN_TIME {
-                time.min = match buckets.months {
-                    0 => time.min.saturating_sub(buckets.every).max(MIN_TIME),
-                    _ => {
-                        buckets
-                            .window(buckets.window(time.min).0.saturating_sub(1))
-                            .0
-                    }
-                };
-            }
-        } else if time.max < MAX_TIME {
-            time.max = match buckets.months {
-                0 => time.max.saturating_add(buckets.every).min(MAX_TIME),
-                _ => buckets.window(buckets.window(time.max).1).1 - 1,
-            };
-        }
-        time
     }
 }
 
