@@ -1,8 +1,9 @@
 //! The backfills of continuous queries. The engine stores how far they are; a higher layer computes them.
 
+use crate::catalog::CatalogTransaction;
 use crate::catalog::change::BackfillStep;
 use crate::catalog::record::{Backfill, BackfillProgress, BackfillState};
-use crate::ddl::{Order, save};
+use crate::ddl::Order;
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 
@@ -14,45 +15,66 @@ pub(crate) fn change_backfill(
     step: &BackfillStep,
 ) -> Result<()> {
     let _positions = state.positions.lock();
-    let mut record = state.schema.read().database(database)?.clone();
-    let mut queries = record.continuous_queries.iter();
-    if !queries.any(|own| own.name == query) {
-        return match step {
-            // The query was dropped while a part of it was computed.
-            BackfillStep::Progress { .. } => Ok(()),
-            _ => Err(StorageError::ContinuousQueryNotFound(query.to_string())),
-        };
-    }
-    let mut backfills = record.backfills.iter_mut();
-    let held = backfills.find(|backfill| backfill.query == query);
-    let runs = |held: &Backfill| held.progress.state == BackfillState::Running;
-    match (step, held) {
+    let current = {
+        let schema = state.schema.read();
+        let mut backfills = schema.database(database)?.backfills.iter();
+        if !schema.has_continuous_query(database, query) {
+            return match step {
+                // The query was dropped while a part of it was computed.
+                BackfillStep::Progress { .. } => Ok(()),
+                _ => Err(StorageError::ContinuousQueryNotFound(query.to_string())),
+            };
+        }
+        backfills.find(|backfill| backfill.query == query).cloned()
+    };
+    let runs = |backfill: &Backfill| backfill.progress.state == BackfillState::Running;
+    let changed = match (step, current) {
         (BackfillStep::Start { only_first, .. }, Some(_)) if *only_first => return Ok(()),
-        (BackfillStep::Start { .. }, Some(held)) if runs(held) => {
+        (BackfillStep::Start { .. }, Some(current)) if runs(&current) => {
             return Err(StorageError::BackfillRuns(query.to_string()));
         }
-        (BackfillStep::Start { range, .. }, _) => {
-            record.backfills.retain(|backfill| backfill.query != query);
-            record.backfills.push(Backfill {
-                query: query.to_string(),
-                created: state.version_of(order.version),
-                range: *range,
-                progress: BackfillProgress::default(),
-            });
-        }
-        (BackfillStep::Progress { of, progress }, Some(held)) if runs(held) => {
-            if held.created != *of {
-                return Ok(());
+        (BackfillStep::Start { range, .. }, _) => Backfill {
+            query: query.to_string(),
+            created: state.version_of(order.version),
+            range: *range,
+            progress: BackfillProgress::default(),
+        },
+        (BackfillStep::Progress { of, progress }, Some(current))
+            if runs(&current) && current.created == *of =>
+        {
+            Backfill {
+                progress: progress.clone(),
+                ..current
             }
-            held.progress.clone_from(progress);
         }
         (BackfillStep::Progress { .. }, _) => return Ok(()),
-        (BackfillStep::Cancel, Some(held)) if runs(held) => {
-            held.progress.state = BackfillState::Cancelled;
+        (BackfillStep::Cancel, Some(mut current)) if runs(&current) => {
+            current.progress.state = BackfillState::Cancelled;
+            current
         }
         (BackfillStep::Cancel, _) => {
             return Err(StorageError::BackfillNotFound(query.to_string()));
         }
+    };
+    let mut changes = CatalogTransaction::default();
+    changes.backfill(database, &changed);
+    order.commit(state, changes)?;
+    if let Some(record) = state.schema.write().databases.get_mut(database) {
+        replace(&mut record.backfills, changed);
     }
-    save(state, order, record)
+    Ok(())
+}
+
+/// Puts a backfill in the place of the one of the same query. The list stays in the order of their starts.
+fn replace(backfills: &mut Vec<Backfill>, changed: Backfill) {
+    match backfills
+        .iter_mut()
+        .find(|backfill| backfill.created == changed.created)
+    {
+        Some(backfill) => *backfill = changed,
+        None => {
+            backfills.retain(|backfill| backfill.query != changed.query);
+            backfills.push(changed);
+        }
+    }
 }

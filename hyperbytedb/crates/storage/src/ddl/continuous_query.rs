@@ -51,6 +51,7 @@ pub(crate) fn drop_continuous_query(
     record.backfills.retain(|backfill| backfill.query != name);
     let mut changes = CatalogTransaction::default();
     changes.remove_last_run(database, name);
+    changes.remove_backfill(database, name);
     save_with(state, order, record, changes)?;
     state.schema.write().forget_last_runs();
     Ok(())

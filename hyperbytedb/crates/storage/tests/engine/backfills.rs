@@ -130,3 +130,34 @@ fn gaps_between_points_are_found_in_memory_and_in_files() {
         engine.flush().unwrap();
     }
 }
+
+#[test]
+fn the_latest_state_survives_restarts_whichever_record_has_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut engine = engine(directory.path());
+    create(&engine);
+    for round in 0..12 {
+        let step = match round % 4 {
+            0 => start(50 + round, false),
+            3 => BackfillStep::Cancel,
+            _ => progress(&held(&engine).unwrap(), BackfillState::Running, round - 20),
+        };
+        change(&engine, step).unwrap();
+        let expected = held(&engine);
+        if round % 3 == 0 {
+            // A rename writes the record of the database and removes those of its backfills.
+            for (from, to) in [("db", "other"), ("other", "db")] {
+                let (from, to) = (from.to_string(), to.to_string());
+                let rename = storage::NameChange {
+                    from,
+                    to,
+                    ..Default::default()
+                };
+                engine.change(&Change::RenameDatabase(rename)).unwrap();
+            }
+        }
+        drop(engine);
+        engine = self::engine(directory.path());
+        assert_eq!(held(&engine), expected, "round {round}");
+    }
+}
