@@ -25,6 +25,7 @@ use crate::kv::{Kv, Purpose};
 use crate::wal::{LogWatermark, Wal, Watermarks};
 
 pub mod applied;
+mod backfills;
 pub mod change;
 mod commits;
 pub mod database;
@@ -47,6 +48,7 @@ const TOMBSTONE: u8 = b'x';
 const USER: u8 = b'u';
 const GARBAGE: u8 = b'g';
 const LAST_RUN: u8 = b'c';
+const BACKFILL: u8 = b'b';
 const FORMAT: u8 = b'v';
 const IDENTITY: u8 = b'i';
 const APPLIED: u8 = b'a';
@@ -340,6 +342,9 @@ impl Catalog {
             databases.push(decode("a database", value)?);
             Ok(())
         })?;
+        for database in &mut databases {
+            self.load_backfills(database)?;
+        }
         Ok(databases)
     }
 

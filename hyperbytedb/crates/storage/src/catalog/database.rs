@@ -30,6 +30,10 @@ pub struct Policy {
     #[serde(default)]
     pub past_limit_ns: i64,
     pub replication: u64,
+    /// The cutoff at the time when the policy was last lengthened: earlier points may have expired, although it would
+    /// keep them now. Nanoseconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expired_before_ns: Option<i64>,
     /// WAL entries with lower versions belong to a dropped predecessor.
     pub created: Version,
 }
@@ -130,6 +134,7 @@ impl Policy {
             future_limit_ns: 0,
             past_limit_ns: 0,
             replication: 1,
+            expired_before_ns: None,
             created,
         }
     }
@@ -150,6 +155,7 @@ impl Policy {
             future_limit_ns: change.future_limit_ns.unwrap_or(0),
             past_limit_ns: change.past_limit_ns.unwrap_or(0),
             replication: change.replication.unwrap_or(1),
+            expired_before_ns: None,
             created,
         })
     }
@@ -323,7 +329,7 @@ impl Database {
     ///
     /// # Errors
     /// When there is no policy with that name, or the change is refused.
-    pub fn alter_policy(&mut self, name: &str, change: &PolicyChange) -> Result<()> {
+    pub fn alter_policy(&mut self, name: &str, change: &PolicyChange, now_ns: i64) -> Result<()> {
         let at = self
             .policies
             .iter()
@@ -332,7 +338,11 @@ impl Database {
         let mut policy = self.policies[at].clone();
         if let Some(duration) = change.duration_ns {
             check_duration(duration)?;
+            let cutoff = policy.cutoff(now_ns);
             policy.duration_ns = duration;
+            if policy.cutoff(now_ns) < cutoff {
+                policy.expired_before_ns = policy.expired_before_ns.max(Some(cutoff));
+            }
         }
         if let Some(replication) = change.replication {
             policy.replication = replication;

@@ -10,9 +10,9 @@ use super::database::Database;
 use super::file::FileEntry;
 use super::record::{LastRun, TableName, Tombstone, User};
 use super::{
-    APPLIED, DATABASE, FILE, FORMAT_ALTERED, FORMAT_WITH_FIELDS, GARBAGE, Garbage, IDENTITY,
-    Identity, LAST_RUN, NEW, POSITION, Position, RESULT, SERIES, SUMS, SYNCING, TABLE, TOMBSTONE,
-    TableRecord, USER, WATERMARKS,
+    APPLIED, BACKFILL, DATABASE, FILE, FORMAT_ALTERED, FORMAT_WITH_FIELDS, GARBAGE, Garbage,
+    IDENTITY, Identity, LAST_RUN, NEW, POSITION, Position, RESULT, SERIES, SUMS, SYNCING, TABLE,
+    TOMBSTONE, TableRecord, USER, WATERMARKS,
 };
 use crate::wal::Watermarks;
 
@@ -38,8 +38,8 @@ pub(super) fn database_key(kind: u8, database: &str) -> Vec<u8> {
     key
 }
 
-fn last_run_key(database: &str, query: &str) -> Vec<u8> {
-    let mut key = database_key(LAST_RUN, database);
+pub(super) fn query_key(kind: u8, database: &str, query: &str) -> Vec<u8> {
+    let mut key = database_key(kind, database);
     push_name(&mut key, query);
     key
 }
@@ -135,6 +135,7 @@ impl CatalogTransaction {
     pub fn remove_database_name(&mut self, name: &str) {
         self.batch.delete(database_key(DATABASE, name));
         self.remove_prefix(&database_key(LAST_RUN, name));
+        self.remove_prefix(&database_key(BACKFILL, name));
     }
 
     pub fn table(&mut self, table: &TableName, record: &TableRecord) {
@@ -199,12 +200,14 @@ impl CatalogTransaction {
     }
 
     pub fn last_run(&mut self, run: &LastRun) {
-        self.batch
-            .put(last_run_key(&run.database, &run.name), encode(&run.at_ns));
+        self.batch.put(
+            query_key(LAST_RUN, &run.database, &run.name),
+            encode(&run.at_ns),
+        );
     }
 
     pub fn remove_last_run(&mut self, database: &str, query: &str) {
-        self.batch.delete(last_run_key(database, query));
+        self.batch.delete(query_key(LAST_RUN, database, query));
     }
 
     pub fn tombstone(&mut self, database: &str, tombstone: &Tombstone) {

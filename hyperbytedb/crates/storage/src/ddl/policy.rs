@@ -48,7 +48,7 @@ pub(crate) fn alter_policy(
 ) -> Result<()> {
     let _positions = state.positions.lock();
     let mut record = state.schema.read().database(database)?.clone();
-    record.alter_policy(name, change)?;
+    record.alter_policy(name, change, state.version_of(order.version).time_ns())?;
     save(state, order, record)?;
     state.retention.signal.call();
     Ok(())
