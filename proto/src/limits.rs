@@ -19,6 +19,8 @@ pub const APPLY_ENTRIES_MAX: usize = 1024;
 pub const WATERMARKS_MAX: usize = 4096;
 /// The maximum number of continuous queries' last runs in one message.
 pub const LAST_RUNS_MAX: usize = 10_000;
+/// The maximum length of the error of a continuous query's run.
+pub const RUN_ERROR_BYTES_MAX: usize = 1024;
 /// The maximum number of measurements in one request for digests.
 pub const SCOPES_MAX: usize = 4096;
 /// The maximum number of hours that a digest may leave out.

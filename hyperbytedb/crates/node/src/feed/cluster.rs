@@ -59,6 +59,7 @@ pub struct Cluster {
     /// The number of the current Follow stream. A newer stream ends the older one.
     pub follow: watch::Sender<u64>,
     pub read_index: super::schema::ReadIndexRounds,
+    pub run_errors: super::last_runs::RunErrors,
     status: tokio::sync::Mutex<Option<(Instant, StatusResponse)>>,
     dropped: Mutex<VecDeque<(Instant, String)>>,
     began: Instant,
@@ -116,6 +117,7 @@ impl Cluster {
             progress: watch::Sender::new(Progress::default()),
             follow: watch::Sender::new(0),
             read_index: super::schema::ReadIndexRounds::default(),
+            run_errors: super::last_runs::RunErrors::default(),
             status: tokio::sync::Mutex::new(None),
             dropped: Mutex::new(VecDeque::new()),
         }

@@ -1,29 +1,111 @@
 //! Exchanges the last runs of continuous queries between nodes, so that the next node to run the queries continues from
-//! there.
+//! there, and every node can show why a query fails.
 
 use std::collections::HashMap;
 
-use proto::limits::LAST_RUNS_MAX;
-use proto::v1;
-use storage::{Engine, LastRun, Result};
+use parking_lot::Mutex;
+use proto::limits::{LAST_RUNS_MAX, RUN_ERROR_BYTES_MAX};
+use proto::v1::{self, RunOutcome};
+use storage::{ContinuousQuery, LastRun, Result};
 
-/// The last runs known to this node.
-pub fn told(engine: &Engine) -> Vec<v1::LastRun> {
-    let runs = engine.last_runs().into_iter().take(LAST_RUNS_MAX);
-    runs.map(|run| v1::LastRun {
-        database: run.database,
-        name: run.name,
-        at_ns: run.at_ns,
-    })
-    .collect()
+use super::cluster::Cluster;
+
+/// Stands for the last run of a query that has only failed so far. Nodes of earlier versions take it for a run long ago.
+const NEVER: i64 = i64::MIN;
+
+/// The latest outcome of each query that has failed on any node, by database and name. A later success stays in the
+/// list, because it must replace the error on the other nodes.
+#[derive(Debug, Default)]
+pub struct RunErrors(Mutex<HashMap<(String, String), RunOutcome>>);
+
+impl RunErrors {
+    /// Records the number of failures in a row and the error after a run on this node.
+    pub fn record(
+        &self,
+        database: &str,
+        query: &ContinuousQuery,
+        (failures, error): (u32, Option<&str>),
+        now_ns: i64,
+    ) {
+        let key = (database.to_string(), query.name.clone());
+        let mut outcomes = self.0.lock();
+        let before = outcomes.get(&key);
+        if error.is_none() && before.is_none_or(|before| before.error.is_none()) {
+            return;
+        }
+        let shortened =
+            |error: &str| error[..error.floor_char_boundary(RUN_ERROR_BYTES_MAX)].to_string();
+        let outcome = RunOutcome {
+            query_created: query.created.0,
+            ended_ns: now_ns,
+            failures,
+            error: error.map(shortened),
+        };
+        outcomes.insert(key, outcome);
+    }
+
+    /// The number of failures in a row and the error of a query's last run.
+    #[must_use]
+    pub fn get(&self, database: &str, query: &ContinuousQuery) -> (u32, Option<String>) {
+        let outcomes = self.0.lock();
+        let outcome = outcomes.get(&(database.to_string(), query.name.clone()));
+        let outcome = outcome.filter(|outcome| outcome.query_created == query.created.0);
+        outcome.map_or((0, None), |outcome| {
+            (outcome.failures, outcome.error.clone())
+        })
+    }
+
+    fn merge(&self, runs: &[v1::LastRun], latest_ns: i64) {
+        let mut outcomes = self.0.lock();
+        for (run, outcome) in runs
+            .iter()
+            .filter_map(|run| Some((run, run.outcome.as_ref()?)))
+        {
+            let key = (run.database.clone(), run.name.clone());
+            let is_older = |known: &RunOutcome| {
+                known.ended_ns < outcome.ended_ns || known.ended_ns > latest_ns
+            };
+            if outcome.ended_ns <= latest_ns && outcomes.get(&key).is_none_or(is_older) {
+                outcomes.insert(key, outcome.clone());
+            }
+        }
+    }
 }
 
-/// Records runs that are newer than those known to this node. `skew_ms` is the tolerated difference between the clocks
-/// of nodes.
+/// The last runs known to this node.
+pub fn told(cluster: &Cluster) -> Vec<v1::LastRun> {
+    let mut runs = Vec::new();
+    cluster.engine.with_schema(|schema| {
+        let mut outcomes = cluster.run_errors.0.lock();
+        // The outcomes of dropped queries stay behind.
+        let mut before = std::mem::take(&mut *outcomes);
+        for database in schema.databases.values() {
+            for query in &database.continuous_queries {
+                let key = (database.name.clone(), query.name.clone());
+                let (at_ns, outcome) = (schema.last_runs.get(&key), before.remove(&key));
+                if at_ns.is_none() && outcome.is_none() {
+                    continue;
+                }
+                outcomes.extend(outcome.clone().map(|outcome| (key.clone(), outcome)));
+                runs.push(v1::LastRun {
+                    database: key.0,
+                    name: key.1,
+                    at_ns: at_ns.copied().unwrap_or(NEVER),
+                    outcome,
+                });
+            }
+        }
+    });
+    runs.truncate(LAST_RUNS_MAX);
+    runs
+}
+
+/// Records runs and outcomes that are newer than those known to this node.
 ///
 /// # Errors
 /// When the catalog cannot be written.
-pub fn learn(engine: &Engine, told: &[v1::LastRun], skew_ms: u64) -> Result<()> {
+pub fn learn(cluster: &Cluster, told: &[v1::LastRun]) -> Result<()> {
+    let (engine, skew_ms) = (&cluster.engine, cluster.config.max_clock_skew_ms);
     let known = engine.last_runs();
     let known: HashMap<(&str, &str), i64> = known
         .iter()
@@ -31,10 +113,11 @@ pub fn learn(engine: &Engine, told: &[v1::LastRun], skew_ms: u64) -> Result<()> 
         .collect();
     let skew_ns = i64::try_from(skew_ms.saturating_mul(1_000_000)).unwrap_or(i64::MAX);
     let latest = engine.now_ns().saturating_add(skew_ns);
+    cluster.run_errors.merge(told, latest);
     let is_news = |run: &&v1::LastRun| {
         let known = known.get(&(run.database.as_str(), run.name.as_str()));
         // A run in the future comes from a wrong clock.
-        run.at_ns <= latest && known.is_none_or(|known| *known < run.at_ns)
+        run.at_ns <= latest && *known.unwrap_or(&NEVER) < run.at_ns
     };
     let news = told.iter().filter(is_news).map(|run| LastRun {
         database: run.database.clone(),

@@ -48,10 +48,9 @@ async fn take_one(cluster: &Arc<Cluster>, update: ProgressUpdate) -> Result<(), 
         }
     });
     if !update.last_runs.is_empty() {
-        let (engine, skew_ms) = (engine.clone(), cluster.config.max_clock_skew_ms);
+        let cluster = cluster.clone();
         blocking(move || {
-            last_runs::learn(&engine, &update.last_runs, skew_ms)
-                .map_err(|error| storage_error(&error))
+            last_runs::learn(&cluster, &update.last_runs).map_err(|error| storage_error(&error))
         })
         .await?;
     }

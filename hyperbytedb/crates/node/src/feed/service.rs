@@ -87,7 +87,7 @@ impl DatabaseService {
             member_list: Some(of_text::<MemberList>(applied.members.as_deref())?),
             has_own_schema: applied.index == 0 && has_schema,
             schema_index: applied.schema_index,
-            last_runs: last_runs::told(engine),
+            last_runs: last_runs::told(&self.cluster),
             syncing: engine.is_syncing(),
             version: version.0,
             purged_below: applied.purged_below.0,
