@@ -14,7 +14,7 @@ mod request;
 mod running;
 mod schema;
 mod service;
-mod shards;
+pub(crate) mod shards;
 mod stream;
 mod subscriptions;
 mod users;

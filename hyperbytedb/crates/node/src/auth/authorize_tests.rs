@@ -50,8 +50,10 @@ fn statements_need_what_influxdb_asks_for() {
         ("DROP CONTINUOUS QUERY q ON r", "-wa-"),
         (
             "CREATE CONTINUOUS QUERY q ON r BEGIN SELECT mean(v) INTO n FROM m GROUP BY time(1m) END",
-            "r-a-",
+            "--a-",
         ),
+        ("BACKFILL CONTINUOUS QUERY q ON r", "-wa-"),
+        ("KILL BACKFILL q ON r", "-wa-"),
         ("DROP MEASUREMENT m", "----"),
         ("CREATE DATABASE r", "----"),
         ("SHOW USERS", "----"),
@@ -76,6 +78,21 @@ fn statements_need_what_influxdb_asks_for() {
         assert_eq!(refusal(&Identity::Server, text, "r"), "", "{text}");
         assert!(!refusal(&Identity::Nobody, text, "r").is_empty(), "{text}");
     }
+}
+
+#[test]
+fn create_with_backfill_needs_write_on_the_database_of_the_query() {
+    let guest = person(false, &[("r", Privilege::Read), ("w", Privilege::Write)]);
+    let create = |clause: &str| {
+        let select = "SELECT mean(v) INTO w..n FROM m GROUP BY time(1m)";
+        refusal(
+            &guest,
+            &format!("CREATE CONTINUOUS QUERY q ON r {clause} BEGIN {select} END"),
+            "",
+        )
+    };
+    assert_eq!(create(""), "");
+    assert!(create("BACKFILL").ends_with("requires WRITE on r"));
 }
 
 #[test]
@@ -164,12 +181,10 @@ fn statement() -> impl Strategy<Value = Made> {
             (1, None) => format!("EXPLAIN SELECT v FROM {from}"),
             _ => format!("SELECT v{target} FROM {from}"),
         };
-        // A continuous query may use its own database as target.
-        let writes = into.into_iter().filter(|db| !(kind == 0 && *db == 0));
         Made {
             text,
             reads,
-            writes: writes.collect(),
+            writes: into.into_iter().collect(),
         }
     })
 }

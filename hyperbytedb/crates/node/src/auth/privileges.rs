@@ -1,5 +1,6 @@
 //! Determines the privileges that a statement requires from its syntax tree. The rules are InfluxDB's, but stricter in
-//! one respect: InfluxDB checks only the outermost statement, while here every database mentioned anywhere counts.
+//! one respect: InfluxDB checks only the outermost statement, while here every database mentioned anywhere counts,
+//! including the target of a continuous query in its own database.
 
 use influxql::ast::{SelectStatement, ShowMeasurements};
 use influxql::ast::{Source, Statement};
@@ -32,15 +33,13 @@ pub fn needs(statement: &Statement, database: &str) -> Vec<Need> {
         }
         Statement::CreateContinuousQuery(create) => {
             let mut needs = vec![Need::Read(create.database.clone())];
-            read_sources(&create.select.sources, &create.database, &mut needs);
-            // Each run writes to the query's own database with the privileges of its creator, so InfluxDB does not
-            // check them here.
-            let target = create.select.target.as_ref();
-            let target = target.and_then(|target| target.database.clone());
-            let other = target.filter(|target| *target != create.database);
-            needs.extend(other.map(Need::Write));
+            select_needs(&create.select, &create.database, &mut needs);
+            if create.backfill.is_some() {
+                needs.push(Need::Write(create.database.clone()));
+            }
             needs
         }
+        // Backfills also need the privileges of the stored query, which `statements::backfills` checks.
         Statement::Backfill { database, .. }
         | Statement::KillBackfill { database, .. }
         | Statement::DropContinuousQuery { database, .. } => vec![Need::Write(database.clone())],

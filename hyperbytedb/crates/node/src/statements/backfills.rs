@@ -1,28 +1,67 @@
 //! `BACKFILL CONTINUOUS QUERY`, `KILL BACKFILL` and `SHOW BACKFILLS`; `continuous/backfill` computes them.
 
-use influxql::ast::{CreateContinuousQuery, Expr, Statement};
-use influxql::{parse_statement, split_condition};
+use std::collections::{HashMap, HashSet};
+
+use influxql::ast::{CreateContinuousQuery, Expr, Query, Statement};
+use influxql::{parse_statement, quote_ident, split_condition};
 use query::error::QueryError;
 use query::expression::value::Value;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, count, text};
-use storage::{Backfill, BackfillRange, BackfillState, BackfillStep, Change, Engine};
+use storage::{Backfill, BackfillRange, BackfillState, BackfillStep, Change, Engine, Schema};
 
 use super::continuous_queries::visible;
 use super::shards::rfc3339;
-use crate::auth::Identity;
+use crate::auth::{Identity, authorize};
 use crate::feed::Changes;
 
 /// Starts the backfill of an existing continuous query.
 ///
 /// # Errors
-/// When there is no such query, it never runs, it is being backfilled already, or the condition is not on time alone.
+/// When there is no such query, the user lacks one of its privileges, it never runs, it is being backfilled already, or
+/// the condition is not on time alone.
 pub fn start(
     (database, name): (&str, &str),
     condition: Option<&Expr>,
+    identity: &Identity,
     now: i64,
     changes: &Changes,
 ) -> Result<(), QueryError> {
+    let create = authorized_query((database, name), identity, changes)?;
+    let step = BackfillStep::Start {
+        range: range(&create, condition, now)?,
+        only_first: false,
+    };
+    change(database, name, step, changes)
+}
+
+/// Cancels the backfill of a continuous query.
+///
+/// # Errors
+/// When there is no such query, the user lacks one of its privileges, or no backfill of it is running.
+pub fn kill(
+    (database, name): (&str, &str),
+    identity: &Identity,
+    changes: &Changes,
+) -> Result<(), QueryError> {
+    authorized_query((database, name), identity, changes)?;
+    change(database, name, BackfillStep::Cancel, changes)
+}
+
+/// A stored query that the user could execute as a `SELECT … INTO`. A backfill runs with the privileges of the query's
+/// owner, and must not lend them to whoever starts it.
+///
+/// # Errors
+/// When there is no such query, or the user lacks a privilege. The error does not reveal the text of the query.
+pub fn authorized_query(
+    (database, name): (&str, &str),
+    identity: &Identity,
+    changes: &Changes,
+) -> Result<CreateContinuousQuery, QueryError> {
+    if !identity.is_admin() {
+        // Another node may have replaced the query.
+        changes.catch_up()?;
+    }
     let stored = changes.look(|schema| {
         let mut queries = schema.database(database)?.continuous_queries.iter();
         let query = queries.find(|query| query.name == name);
@@ -30,20 +69,33 @@ pub fn start(
             .map(|query| query.text.clone())
             .ok_or_else(|| storage::StorageError::ContinuousQueryNotFound(name.to_string()).into())
     })?;
-    let create = match parse_statement(&stored) {
-        Ok(Statement::CreateContinuousQuery(create)) => create,
-        Ok(_) => {
-            return Err(QueryError::Internal(format!(
-                "no continuous query: {stored}"
-            )));
-        }
-        Err(error) => return Err(QueryError::Invalid(error.to_string())),
+    let Ok(Statement::CreateContinuousQuery(create)) = parse_statement(&stored) else {
+        return Err(QueryError::Internal(format!(
+            "the stored text of continuous query {name} is invalid: drop the query and create it again"
+        )));
     };
-    let step = BackfillStep::Start {
-        range: range(&create, condition, now)?,
-        only_first: false,
+    let select = Query {
+        statements: vec![Statement::Select(create.select.clone())],
     };
-    change(database, name, step, changes)
+    authorize(identity, &select, database).map_err(|_| {
+        QueryError::Invalid(format!(
+            "{} is not authorized to control backfills of continuous query {}: that requires READ on all databases \
+             that the query reads and WRITE on the one that it writes",
+            identity.name().unwrap_or_default(),
+            quote_ident(name)
+        ))
+    })?;
+    Ok(create)
+}
+
+/// The latest backfill of each query that has one, by database and query name.
+#[must_use]
+pub fn by_query(schema: &Schema) -> HashMap<(&str, &str), &Backfill> {
+    let all = schema.databases.values().flat_map(|database| {
+        let backfills = database.backfills.iter();
+        backfills.map(|backfill| ((database.name.as_str(), backfill.query.as_str()), backfill))
+    });
+    all.collect()
 }
 
 /// The times that a backfill of a query computes.
@@ -112,31 +164,32 @@ pub fn show(engine: &Engine, identity: &Identity) -> Vec<SeriesChunk> {
         "points_written",
         "error",
     ];
-    engine.with_schema(|schema| {
-        let tables = schema.databases.values().filter_map(|database| {
-            let mut rows = TableBuilder::new(&database.name, &COLUMNS);
-            let seen: Vec<&str> = visible(database, identity)
-                .map(|query| query.name.as_str())
-                .collect();
-            let backfills = database.backfills.iter();
-            for backfill in backfills.filter(|backfill| seen.contains(&backfill.query.as_str())) {
-                let progress = &backfill.progress;
-                let time = |time: Option<i64>| time.map_or(Value::Null, |time| text(rfc3339(time)));
-                rows.push(vec![
-                    text(&backfill.query),
-                    text(state(backfill)),
-                    time(progress.times.map(|(from, _)| from)),
-                    time(progress.times.map(|(_, to)| to)),
-                    time(progress.times.map(|_| progress.done_ns)),
-                    count(percent(backfill)),
-                    count(progress.points),
-                    error(backfill).map_or(Value::Null, text),
-                ]);
-            }
-            (!rows.is_empty()).then(|| rows.finish())
-        });
-        tables.collect()
-    })
+    // Checking privileges parses every query, so the schema is not locked meanwhile.
+    let databases: Vec<_> =
+        engine.with_schema(|schema| schema.databases.values().cloned().collect());
+    let tables = databases.iter().filter_map(|database| {
+        let mut rows = TableBuilder::new(&database.name, &COLUMNS);
+        let seen: HashSet<&str> = visible(database, identity)
+            .map(|query| query.name.as_str())
+            .collect();
+        let backfills = database.backfills.iter();
+        for backfill in backfills.filter(|backfill| seen.contains(backfill.query.as_str())) {
+            let progress = &backfill.progress;
+            let time = |time: Option<i64>| time.map_or(Value::Null, |time| text(rfc3339(time)));
+            rows.push(vec![
+                text(&backfill.query),
+                text(state(backfill)),
+                time(progress.times.map(|(from, _)| from)),
+                time(progress.times.map(|(_, to)| to)),
+                time(progress.times.map(|_| progress.done_ns)),
+                count(percent(backfill)),
+                count(progress.points),
+                error(backfill).map_or(Value::Null, text),
+            ]);
+        }
+        (!rows.is_empty()).then(|| rows.finish())
+    });
+    tables.collect()
 }
 
 /// The state of a backfill in one word.
@@ -145,6 +198,7 @@ pub fn state(backfill: &Backfill) -> &'static str {
     match (backfill.progress.state, backfill.progress.times) {
         (BackfillState::Running, None) => "waiting",
         (BackfillState::Running, Some(_)) => "running",
+        (BackfillState::Finished, _) if backfill.progress.refused.is_some() => "incomplete",
         (BackfillState::Finished, _) => "finished",
         (BackfillState::Cancelled, _) => "cancelled",
         (BackfillState::Failed, _) => "failed",

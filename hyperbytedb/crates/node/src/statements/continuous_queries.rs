@@ -5,22 +5,26 @@ use influxql::parse_query;
 use query::error::QueryError;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, text};
-use storage::{BackfillStep, Change, ContinuousQuery, Database, Engine, Version};
+use storage::{BackfillStep, Change, ContinuousQuery, Database, Engine, Schema, Version};
 
 use super::backfills;
 use super::names::{check_policies, check_target, complete_names};
 use crate::auth::{Identity, may_see};
 use crate::feed::Changes;
 
+/// The maximum number of continuous queries in all databases together: as many as the nodes of a cluster can tell each
+/// other about.
+const QUERIES_MAX: usize = proto::limits::LAST_RUNS_MAX;
+
 /// Stores a continuous query with fully qualified names, and starts its backfill if it has that clause. It runs with the
 /// privileges of its owner.
 ///
 /// # Errors
-/// When a database or policy in it does not exist, the name is taken by another query, or the times of the backfill are
-/// invalid.
+/// When a database or policy in it does not exist, the name is taken by another query, there are too many queries,
+/// or the times of the backfill are invalid.
 pub fn create(
     create: &CreateContinuousQuery,
-    owner: Option<&str>,
+    identity: &Identity,
     now: i64,
     changes: &Changes,
 ) -> Result<(), QueryError> {
@@ -30,6 +34,7 @@ pub fn create(
     };
     let database = create.database.clone();
     let create = changes.look(|schema| {
+        check_count(schema, &database, &create.name)?;
         let mut create = create.clone();
         complete_names(&mut create.select, &database, None, schema)?;
         check_policies(&mut create.select, schema)?;
@@ -40,7 +45,7 @@ pub fn create(
     })?;
     let name = create.name.clone();
     let text = Statement::CreateContinuousQuery(create).to_string();
-    let owner = owner.map(str::to_string);
+    let owner = identity.name().map(str::to_string);
     let created = Version::ZERO;
     let query = ContinuousQuery {
         name: name.clone(),
@@ -55,6 +60,8 @@ pub fn create(
     let Some(range) = backfill else {
         return Ok(());
     };
+    // The query may have existed, with names that differ in case and so mean other databases.
+    backfills::authorized_query((&database, &name), identity, changes)?;
     // The same statement again changes nothing.
     let step = BackfillStep::Start {
         range,
@@ -63,21 +70,39 @@ pub fn create(
     backfills::change(&database, &name, step, changes)
 }
 
+fn check_count(schema: &Schema, database: &str, name: &str) -> Result<(), QueryError> {
+    let counts = schema
+        .databases
+        .values()
+        .map(|database| database.continuous_queries.len());
+    if counts.sum::<usize>() < QUERIES_MAX || schema.has_continuous_query(database, name) {
+        return Ok(());
+    }
+    Err(QueryError::Invalid(format!(
+        "the limit of {QUERIES_MAX} continuous queries is reached: drop some, or combine them with a regular \
+         expression and INTO :MEASUREMENT"
+    )))
+}
+
 /// One table for each database that `identity` may read, even if it has no queries. Queries that refer to other
 /// databases, too, are left out.
 pub fn show(engine: &Engine, identity: &Identity) -> Vec<SeriesChunk> {
-    engine.with_schema(|schema| {
+    // Checking privileges parses every query, so the schema is not locked meanwhile.
+    let databases: Vec<Database> = engine.with_schema(|schema| {
         let databases = schema.databases.values();
-        let databases = databases.filter(|database| identity.reads(&database.name));
-        let tables = databases.map(|database| {
-            let mut rows = TableBuilder::new(&database.name, &["name", "query"]);
-            for query in visible(database, identity) {
-                rows.push(vec![text(&query.name), text(&query.text)]);
-            }
-            rows.finish()
-        });
-        tables.collect()
-    })
+        databases
+            .filter(|database| identity.reads(&database.name))
+            .cloned()
+            .collect()
+    });
+    let tables = databases.iter().map(|database| {
+        let mut rows = TableBuilder::new(&database.name, &["name", "query"]);
+        for query in visible(database, identity) {
+            rows.push(vec![text(&query.name), text(&query.text)]);
+        }
+        rows.finish()
+    });
+    tables.collect()
 }
 
 /// The continuous queries of a database whose text a user may see.
@@ -86,11 +111,38 @@ pub fn visible<'a>(
     identity: &'a Identity,
 ) -> impl Iterator<Item = &'a ContinuousQuery> {
     let may_see = move |query: &&ContinuousQuery| {
-        let parsed = parse_query(&query.text);
-        parsed.map_or(identity.is_admin(), |parsed| {
-            may_see(identity, &parsed, &database.name)
-        })
+        identity.is_admin()
+            || parse_query(&query.text)
+                .is_ok_and(|parsed| may_see(identity, &parsed, &database.name))
     };
     let queries = database.continuous_queries.iter();
     queries.filter(move |query| identity.reads(&database.name) && may_see(query))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_query_beyond_the_limit_is_refused() {
+        let query = |number: usize| ContinuousQuery {
+            name: format!("q{number}"),
+            text: String::new(),
+            owner: None,
+            created: Version::ZERO,
+        };
+        let check = |count: usize, name: &str| {
+            let mut schema = Schema::default();
+            let database = schema.databases.entry("d".to_string()).or_default();
+            database.continuous_queries = (0..count).map(query).collect();
+            check_count(&schema, "d", name)
+        };
+        assert!(check(QUERIES_MAX - 1, "new").is_ok());
+        assert!(check(QUERIES_MAX, "q7").is_ok());
+        let error = check(QUERIES_MAX, "new").unwrap_err().to_string();
+        assert!(
+            error.contains("limit of 10000 continuous queries"),
+            "{error}"
+        );
+    }
 }
