@@ -1,7 +1,12 @@
 //! `GROUP BY time(every, offset) tz(…)` on days with a daylight saving change. The time of a row must be the start of
-//! the bucket that contains its points, for every function and both executors.
+//! the bucket that contains its points, for every function and both executors. Continuous queries and their backfills
+//! must write these same rows.
 
-use process_tests::{Client, Sandbox};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use process_tests::clock::Clock;
+use process_tests::random::Random;
+use process_tests::{Client, Sandbox, setting, wait};
 use serde_json::Value;
 
 const HOUR_NS: i64 = 3_600_000_000_000;
@@ -166,4 +171,179 @@ fn direct_executor_counts_and_labels_alike() {
 #[test]
 fn clickhouse_executor_counts_and_labels_alike() {
     check("clickhouse");
+}
+
+const MINUTE_NS: i64 = HOUR_NS / 60;
+const DAY_NS: i64 = 24 * HOUR_NS;
+const LIMIT: Duration = Duration::from_secs(120);
+
+/// Zones with changes in 2018: by an hour at night, at midnight, and by half an hour.
+const ZONES: &[&str] = &[
+    "Europe/Berlin",
+    "Atlantic/Azores",
+    "America/Asuncion",
+    "Australia/Lord_Howe",
+    "UTC",
+];
+/// 2018-03-15 and 2018-10-01: within the next 35 days each of the zones changes its clocks.
+const SEASONS: [i64; 2] = [17_605 * DAY_NS, 17_805 * DAY_NS];
+const SEASON_NS: i64 = 35 * DAY_NS;
+
+/// A continuous query that writes into the measurement with its name.
+#[derive(Debug)]
+struct Rollup {
+    name: String,
+    resample: String,
+    field: &'static str,
+    grouping: String,
+}
+
+impl Rollup {
+    fn random(number: usize, random: &mut Random) -> Self {
+        const MINUTES: &[u64] = &[180, 200, 360, 420, 720, 1440, 1440, 2880, 10_080];
+        // Each point has a value of its own, so a sum shows every point that is missing or in the wrong interval.
+        const FIELDS: &[&str] = &["sum(v)", "sum(v)", "count(v)", "difference(sum(v))"];
+        let minutes = MINUTES[random.below(MINUTES.len())];
+        let every = [
+            minutes,
+            MINUTES[random.below(MINUTES.len())],
+            random.between(30, 3000),
+        ][random.below(3)];
+        let resample = match random.below(5) {
+            0 => format!("RESAMPLE EVERY {every}m"),
+            1 => format!("RESAMPLE FOR {}m", minutes * random.between(2, 6) / 2),
+            2 => format!(
+                "RESAMPLE EVERY {every}m FOR {}m",
+                minutes.max(every) * 3 / 2
+            ),
+            _ => String::new(),
+        };
+        let offset = ["0s", "0s", "6h", "4d", "150m", "-45m"][random.below(6)];
+        let zone = ZONES[random.below(ZONES.len())];
+        Self {
+            name: format!("r{number}"),
+            resample,
+            field: FIELDS[random.below(FIELDS.len())],
+            grouping: format!("GROUP BY time({minutes}m, {offset}) fill(none) tz('{zone}')"),
+        }
+    }
+
+    fn create(&self, client: &Client, backfill: &str) {
+        let Self {
+            name,
+            resample,
+            field,
+            grouping,
+        } = self;
+        client.run(&format!(
+            "CREATE CONTINUOUS QUERY {name} ON db {resample} {backfill} BEGIN SELECT {field} AS v INTO {name} FROM m {grouping} END"
+        ));
+    }
+
+    /// Compares the intervals that begin in a time range with those of one `SELECT` over all points.
+    fn check(&self, client: &Client, times: std::ops::Range<i64>) {
+        let rows = |select: String| {
+            let mut rows = client.rows("db", &select);
+            rows.retain(|row| row[0].as_i64().is_some_and(|time| times.contains(&time)));
+            rows
+        };
+        let expected = rows(format!("SELECT {} FROM m {}", self.field, self.grouping));
+        let stored = rows(format!("SELECT v FROM {}", self.name));
+        assert!(!expected.is_empty(), "{self:?}");
+        let wrong = stored
+            .iter()
+            .zip(&expected)
+            .find(|(stored, expected)| stored != expected);
+        assert_eq!((wrong, stored.len()), (None, expected.len()), "{self:?}");
+    }
+}
+
+/// Queries and the start of a season. `ROLLUP_SEED` chooses others, `ROLLUPS` more of them.
+fn rollups(default_seed: u64) -> (Vec<Rollup>, i64, Random) {
+    let seed = setting::number("ROLLUP_SEED", default_seed);
+    let mut random = Random::new(seed);
+    let count = setting::number("ROLLUPS", 24) as usize;
+    let rollups = (0..count)
+        .map(|number| Rollup::random(number, &mut random))
+        .collect();
+    (rollups, SEASONS[(seed % 2) as usize], random)
+}
+
+fn write_season(client: &Client, start: i64) {
+    client.run("CREATE DATABASE db");
+    let steps = 0..SEASON_NS / (25 * MINUTE_NS);
+    let lines = steps.map(|step| format!("m v={}i {}", step * step, start + step * 25 * MINUTE_NS));
+    client.write("db", &lines.collect::<Vec<_>>().join("\n"));
+}
+
+fn queries(client: &Client) -> Vec<Value> {
+    let list = client.get("/api/v1/continuous_queries").json();
+    list["continuous_queries"]
+        .as_array()
+        .cloned()
+        .expect("a list")
+}
+
+#[test]
+fn backfills_equal_the_select_for_any_interval_offset_and_zone() {
+    let sandbox = Sandbox::new().with("continuous_queries", "run_interval", "\"100ms\"");
+    for default_seed in [1, 2] {
+        let node = sandbox.start();
+        let client = node.client();
+        let (rollups, start, _) = rollups(default_seed);
+        write_season(client, start);
+        rollups
+            .iter()
+            .for_each(|rollup| rollup.create(client, "BACKFILL"));
+        wait::until("all backfills have finished", LIMIT, || {
+            let is_finished = |query: &Value| query["backfill"]["state"] == "finished";
+            queries(client).iter().all(is_finished).then_some(())
+        });
+        rollups
+            .iter()
+            .for_each(|rollup| rollup.check(client, i64::MIN..i64::MAX));
+        client.run("DROP DATABASE db");
+    }
+}
+
+#[test]
+fn regular_runs_equal_the_select_for_any_interval_offset_and_zone() {
+    let mut sandbox = Sandbox::new()
+        .with("continuous_queries", "run_interval", "\"100ms\"")
+        .with("continuous_queries", "catch_up_max", "\"100d\"");
+    let clock = Clock::of(&mut sandbox);
+    let set_clock = |time: i64| {
+        let now = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .expect("a time after 1970");
+        clock.set(time / 1_000_000_000 - now.as_secs() as i64);
+    };
+    let (rollups, start, mut random) = rollups(3);
+    set_clock(start);
+    let node = sandbox.start();
+    let client = node.client();
+    write_season(client, start);
+    rollups.iter().for_each(|rollup| rollup.create(client, ""));
+    // The node stops at the days on which clocks change, and at last long after all intervals have ended.
+    for day in [6, 7, 10, 11, 17, 18, 27, 28, 60] {
+        let time = start + day * DAY_NS + random.between(0, 8 * 60) as i64 * MINUTE_NS;
+        set_clock(time);
+        wait::until("no run is due", LIMIT, || {
+            let is_ahead = |query: &Value| {
+                query["next_run"].as_str().map(seconds) > Some(time / 1_000_000_000)
+            };
+            queries(client).iter().all(is_ahead).then_some(())
+        });
+    }
+    rollups
+        .iter()
+        .for_each(|rollup| rollup.check(client, start + MINUTE_NS..i64::MAX));
+}
+
+/// The seconds since 1970 of a time in 2018 in RFC 3339.
+fn seconds(text: &str) -> i64 {
+    const DAYS_BEFORE_MONTH: [i64; 12] = [0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334];
+    let number = |at: usize| text[at..at + 2].parse::<i64>().expect(text);
+    let day = 17_532 + DAYS_BEFORE_MONTH[number(5) as usize - 1] + number(8) - 1;
+    ((day * 24 + number(11)) * 60 + number(14)) * 60 + number(17)
 }

@@ -3,7 +3,8 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use process_tests::answers::{nearly_equal, same};
-use process_tests::{Client, InfluxDb, Sandbox, setting, wait};
+use process_tests::clock::Clock;
+use process_tests::{Client, Cluster, InfluxDb, Sandbox, setting, wait};
 use serde_json::Value;
 
 /// The time limit for work that is due.
@@ -273,4 +274,57 @@ fn a_slow_query_delays_no_other() {
         Value::Null,
         "it still runs for the first time"
     );
+}
+
+#[test]
+fn every_node_of_a_cluster_shows_a_failure_and_the_recovery() {
+    let mut cluster = Cluster::new(3);
+    cluster.set("continuous_queries", "run_interval", "\"100ms\"");
+    let cluster = cluster.started();
+    let policy = "CREATE RETENTION POLICY raw ON db DURATION 2d REPLICATION 1";
+    cluster.create_database("db");
+    cluster.client(0).run(policy);
+    cluster.client(0).run("CREATE CONTINUOUS QUERY q ON db BEGIN SELECT count(v) INTO o FROM db.raw.m GROUP BY time(1s) END");
+    let all_show = |state: &str, error: Value| {
+        for node in 0..3 {
+            wait::until(&format!("node {node} shows {state}"), 2 * LIMIT, || {
+                let list = cluster
+                    .client(node)
+                    .get("/api/v1/continuous_queries")
+                    .json();
+                let query = &list["continuous_queries"][0];
+                (query["state"] == state && query["last_error"] == error).then_some(())
+            });
+        }
+    };
+    cluster.client(0).run("DROP RETENTION POLICY raw ON db");
+    all_show("failing", "retention policy not found: raw".into());
+    cluster.client(0).run(policy);
+    all_show("waiting", Value::Null);
+}
+
+#[test]
+fn a_run_over_two_field_types_computes_both() {
+    const DAY: u64 = 86_400;
+    let mut sandbox = Sandbox::new()
+        .with("continuous_queries", "run_interval", "\"100ms\"")
+        .with("continuous_queries", "catch_up_max", "\"100d\"");
+    let clock = Clock::of(&mut sandbox);
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE db");
+    client.run("CREATE CONTINUOUS QUERY q ON db BEGIN SELECT last(v) AS v INTO o FROM m GROUP BY time(1d) END");
+    let day = |number: u64| (now().as_secs() / DAY + number) * DAY * 1_000_000_000;
+    let (first, second) = (day(2), day(12));
+    client.write("db", &format!("m v=1.5 {first}\nm v=\"text\" {second}"));
+    clock.set(20 * DAY as i64);
+    wait::until("it runs", LIMIT, || {
+        told(client, "q")["points_written"]
+            .as_u64()
+            .filter(|points| *points > 0)
+    });
+    for (time, value) in [(first, Value::from(1.5)), (second, "text".into())] {
+        let rows = client.rows("db", &format!("SELECT v FROM o WHERE time = {time}"));
+        assert_eq!(rows, [[time.into(), value]]);
+    }
 }

@@ -1,16 +1,18 @@
 //! Continuous queries. [`schedule`] decides when a query runs and over which time range, `order` which queries wait for
 //! others, and `plan` which runs are due now. `queries` tracks the state of each query, `run` starts their runs, and
-//! `runner` executes one. `backfill` computes the past.
+//! `runner` executes one. `sources` asks the storage engine about what they read. `backfill` computes the past.
 
 mod backfill;
 mod definition;
 mod list;
 mod order;
+mod pattern;
 mod plan;
 mod queries;
 mod run;
 mod runner;
 pub mod schedule;
+mod sources;
 
 pub use backfill::Backfills;
 pub use list::ContinuousList;

@@ -3,72 +3,81 @@
 use std::ops::Range;
 
 use influxql::ast::{
-    BinaryOp, CreateContinuousQuery, Expr, Measurement, SelectStatement, Source, Statement,
+    BinaryOp, Expr, Measurement, MeasurementName, SelectStatement, Source, Statement,
 };
-use influxql::{Period, parse_statement, split_condition};
+use influxql::{deeper, parse_statement, split_condition};
 use query::error::QueryError;
 
+use super::pattern::Pattern;
 use super::schedule::Schedule;
+
+/// The functions that read the interval before the one that they compute.
+const READ_PREVIOUS_INTERVAL: &[&str] = &[
+    "derivative",
+    "difference",
+    "elapsed",
+    "moving_average",
+    "non_negative_derivative",
+    "non_negative_difference",
+];
 
 /// The statement of a continuous query and its schedule.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Definition {
-    /// `RESAMPLE EVERY`
-    every: Option<Period>,
-    /// `RESAMPLE FOR`
-    span: Option<Period>,
-    /// The interval of `GROUP BY time`.
-    interval: Period,
+    pub schedule: Schedule,
     select: SelectStatement,
+    /// The regular expressions among the sources.
+    patterns: Vec<Pattern>,
 }
 
 impl Definition {
     /// Parses the text of a stored query. Returns `None` for a query without aggregates or intervals, which InfluxDB
-    /// never runs.
+    /// never runs. An offset of `now()` means `created_ns`, so that all runs have the same intervals.
     ///
     /// # Errors
     /// When the text is not a continuous query.
-    pub fn parse(text: &str) -> Result<Option<Self>, QueryError> {
+    pub fn parse(text: &str, created_ns: i64) -> Result<Option<Self>, QueryError> {
         let statement =
             parse_statement(text).map_err(|error| QueryError::Invalid(error.to_string()))?;
         let Statement::CreateContinuousQuery(create) = statement else {
             return Err(QueryError::Invalid(format!("no continuous query: {text}")));
         };
-        if !create.computes_intervals() {
+        let interval = create.select.interval_at(created_ns);
+        let Some(interval) = interval.filter(|_| create.computes_intervals()) else {
             return Ok(None);
-        }
-        let CreateContinuousQuery {
-            resample_every,
-            resample_for,
-            select,
-            ..
-        } = create;
-        Ok(select.interval_at(0).map(|interval| Self {
-            every: resample_every,
-            span: resample_for,
+        };
+        let mut select = *create.select;
+        select.pin_offsets(created_ns);
+        let depths = select
+            .fields
+            .iter()
+            .map(|field| previous_intervals(&field.expr));
+        let schedule = Schedule {
             interval: interval.period(),
-            select: *select,
+            offset: interval.offset,
+            every: create.resample_every,
+            span: create.resample_for,
+            zone: select.zone(),
+            previous_intervals: depths.max().unwrap_or(0),
+        };
+        let patterns = measurements(&select)
+            .into_iter()
+            .filter_map(|source| match &source.name {
+                MeasurementName::Regex(text) => Some(Pattern::new(text)),
+                _ => None,
+            });
+        Ok(Some(Self {
+            schedule,
+            patterns: patterns.collect(),
+            select,
         }))
-    }
-
-    /// The schedule of the query. `now` determines the offset of its intervals if they depend on `now()`.
-    #[must_use]
-    pub fn schedule(&self, now: i64) -> Schedule {
-        let buckets = self.select.interval_at(now);
-        Schedule {
-            interval: self.interval,
-            offset: buckets.map_or(0, |buckets| buckets.offset),
-            every: self.every,
-            span: self.span,
-            zone: self.select.zone(),
-        }
     }
 
     /// The approximate number of `GROUP BY time` intervals in a time range. Days and months differ in length.
     #[must_use]
     pub fn intervals(&self, times: &Range<i64>) -> u64 {
         let length = times.end.saturating_sub(times.start);
-        let interval = self.interval.mean();
+        let interval = self.schedule.interval.mean();
         let rounded = length.saturating_add(interval / 2) / interval;
         u64::try_from(rounded).unwrap_or(0)
     }
@@ -78,7 +87,7 @@ impl Definition {
     /// # Errors
     /// When the condition is invalid.
     pub fn select(&self, times: &Range<i64>, now: i64) -> Result<SelectStatement, QueryError> {
-        let (rest, _) = split_condition(self.select.condition.as_ref(), now, None)
+        let (rest, _) = split_condition(self.select.condition.as_ref(), now, self.schedule.zone)
             .map_err(|error| QueryError::Invalid(error.to_string()))?;
         let bound = |op, time| binary(op, time_column(), Expr::Integer(time));
         let mut condition = binary(
@@ -110,18 +119,41 @@ impl Definition {
     /// The measurements that the query reads, including those in subqueries.
     #[must_use]
     pub fn sources(&self) -> Vec<&Measurement> {
-        let mut found = Vec::new();
-        let mut open = vec![&self.select];
-        while let Some(select) = open.pop() {
-            for source in &select.sources {
-                match source {
-                    Source::Measurement(measurement) => found.push(measurement),
-                    Source::Subquery(inner) => open.push(inner),
-                }
+        measurements(&self.select)
+    }
+
+    /// The regular expressions among the sources.
+    #[must_use]
+    pub fn patterns(&self) -> &[Pattern] {
+        &self.patterns
+    }
+}
+
+fn measurements(select: &SelectStatement) -> Vec<&Measurement> {
+    let mut found = Vec::new();
+    let mut open = vec![select];
+    while let Some(select) = open.pop() {
+        for source in &select.sources {
+            match source {
+                Source::Measurement(measurement) => found.push(measurement),
+                Source::Subquery(inner) => open.push(inner),
             }
         }
-        found
     }
+    found
+}
+
+/// The number of intervals before its own that an expression reads.
+fn previous_intervals(expr: &Expr) -> u32 {
+    deeper(|| match expr {
+        Expr::Call { name, args } => {
+            let inner = args.iter().map(previous_intervals).max().unwrap_or(0);
+            inner + u32::from(READ_PREVIOUS_INTERVAL.contains(&name.as_str()))
+        }
+        Expr::Binary { lhs, rhs, .. } => previous_intervals(lhs).max(previous_intervals(rhs)),
+        Expr::Paren(inner) => previous_intervals(inner),
+        _ => 0,
+    })
 }
 
 fn time_column() -> Expr {
@@ -141,14 +173,16 @@ fn binary(op: BinaryOp, lhs: Expr, rhs: Expr) -> Expr {
 
 #[cfg(test)]
 mod tests {
+    use influxql::Period;
+
     use super::*;
 
     const TEXT: &str = "CREATE CONTINUOUS QUERY c ON db RESAMPLE EVERY 30s FOR 2m BEGIN SELECT mean(v) INTO db.autogen.out FROM db.autogen.m WHERE h = 'a' AND time > now() - 1h GROUP BY time(1m, 5s) END";
 
     #[test]
     fn a_stored_text_gives_schedule_and_select() {
-        let definition = Definition::parse(TEXT).unwrap().unwrap();
-        let schedule = definition.schedule(0);
+        let definition = Definition::parse(TEXT, 0).unwrap().unwrap();
+        let schedule = definition.schedule;
         assert_eq!(schedule.interval, Period::Fixed(60_000_000_000));
         assert_eq!(schedule.offset, 5_000_000_000);
         assert_eq!(schedule.every, Some(Period::Fixed(30_000_000_000)));
@@ -161,13 +195,13 @@ mod tests {
     #[test]
     fn a_query_without_aggregates_never_runs() {
         let text = "CREATE CONTINUOUS QUERY c ON db BEGIN SELECT v INTO db.autogen.o FROM db.autogen.m GROUP BY time(1m) END";
-        assert_eq!(Definition::parse(text).unwrap(), None);
+        assert_eq!(Definition::parse(text, 0).unwrap(), None);
     }
 
     #[test]
     fn sources_are_those_of_subqueries_too() {
         let text = "CREATE CONTINUOUS QUERY c ON db BEGIN SELECT max(x) INTO db.autogen.o FROM (SELECT mean(v) AS x FROM db.autogen.a, db.autogen./b/ GROUP BY time(1m)) GROUP BY time(1h) END";
-        let definition = Definition::parse(text).unwrap().unwrap();
+        let definition = Definition::parse(text, 0).unwrap().unwrap();
         let sources = definition.sources();
         let names: Vec<String> = sources.iter().map(ToString::to_string).collect();
         assert_eq!(names, ["db.autogen.a", "db.autogen./b/"]);

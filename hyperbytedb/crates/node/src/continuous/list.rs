@@ -5,46 +5,60 @@ use std::sync::Arc;
 use chrono::{DateTime, SecondsFormat};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use storage::{Backfill, Engine, Schema};
+use storage::{Backfill, Engine};
 
 use super::plan::Candidate;
 use super::queries::{Id, Known, Queries};
+use crate::feed::Cluster;
 use crate::statements::backfills;
 
 /// Lists continuous queries. Cheap to clone.
 #[derive(Clone)]
 pub struct ContinuousList {
     pub engine: Arc<Engine>,
+    pub cluster: Option<Arc<Cluster>>,
     pub queries: Arc<Mutex<Queries>>,
 }
 
 impl ContinuousList {
     /// All queries, oldest first, each with its last run, the time range and number of points of that run, its error if
-    /// it failed, and its next run. Covers only runs on this node.
+    /// it failed, and its next run. In a cluster, the time range and the points cover only runs on this node. Blocks the
+    /// calling thread.
     #[must_use]
     pub fn json(&self) -> Value {
         let mut queries = self.queries.lock();
+        queries.update(&self.engine);
         let now = self.engine.now_ns();
-        self.engine.with_schema(|schema: &Schema| {
-            queries.update(schema);
-            let candidates = queries.candidates(&self.engine, schema, now);
-            let known = queries.known.iter().zip(&candidates);
-            let known = known.map(|(known, candidate)| {
-                let mut entry = entry(known, candidate, now);
-                let database = schema.databases.get(&known.id.database);
-                let mut backfills = database.into_iter().flat_map(|own| &own.backfills);
-                let backfill = backfills.find(|own| own.query == known.id.query.name);
-                entry["backfill"] = json!(backfill.map(backfill_entry));
-                entry
+        let backfills: Vec<Option<Backfill>> = self.engine.with_schema(|schema| {
+            let all = backfills::by_query(schema);
+            let ids = queries.known.iter().map(|known| &known.id);
+            let found = ids.map(|id| {
+                all.get(&(id.database.as_str(), id.query.name.as_str()))
+                    .copied()
             });
-            let idle = queries.idle.iter().map(|(id, reason)| {
-                let mut entry = names(id);
-                entry["state"] = json!("idle");
-                entry["last_error"] = json!(reason);
-                entry
-            });
-            json!({ "continuous_queries": known.chain(idle).collect::<Vec<_>>() })
-        })
+            found.map(Option::<&Backfill>::cloned).collect()
+        });
+        let known = queries.known.iter().zip(queries.candidates(&self.engine));
+        let known = known.zip(backfills).map(|((known, candidate), backfill)| {
+            let mut entry = entry(known, &candidate, self.last_failure(known), now);
+            entry["backfill"] = json!(backfill.as_ref().map(backfill_entry));
+            entry
+        });
+        let idle = queries.idle.iter().map(|(id, reason)| {
+            let mut entry = names(id);
+            entry["state"] = json!("idle");
+            entry["last_error"] = json!(reason);
+            entry
+        });
+        json!({ "continuous_queries": known.chain(idle).collect::<Vec<_>>() })
+    }
+
+    /// The number of failures in a row and the error of the last run, on whichever node it ran.
+    fn last_failure(&self, known: &Known) -> (u32, Option<String>) {
+        match &self.cluster {
+            Some(cluster) => cluster.run_errors.get(&known.id.database, &known.id.query),
+            None => (known.failures, known.error.clone()),
+        }
     }
 }
 
@@ -52,9 +66,14 @@ fn names(id: &Id) -> Value {
     json!({ "database": id.database, "name": id.query.name })
 }
 
-fn entry(known: &Known, candidate: &Candidate<'_>, now: i64) -> Value {
+fn entry(
+    known: &Known,
+    candidate: &Candidate,
+    (failures, error): (u32, Option<String>),
+    now: i64,
+) -> Value {
     let mut entry = names(&known.id);
-    entry["state"] = json!(match (known.is_running, known.failures) {
+    entry["state"] = json!(match (known.is_running, failures) {
         (true, _) => "running",
         (false, 0) => "waiting",
         (false, _) => "failing",
@@ -67,8 +86,8 @@ fn entry(known: &Known, candidate: &Candidate<'_>, now: i64) -> Value {
         entry["points_written"] = json!(done.points);
         entry["duration_seconds"] = json!(done.took.as_secs_f64());
     }
-    entry["failures"] = json!(known.failures);
-    entry["last_error"] = json!(known.error);
+    entry["failures"] = json!(failures);
+    entry["last_error"] = json!(error);
     if let Some(skipped) = &known.skipped {
         let statement = known.definition.select(skipped, now);
         entry["left_out"] = json!({

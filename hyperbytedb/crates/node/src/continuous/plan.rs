@@ -2,11 +2,12 @@
 
 use std::ops::Range;
 
+use super::order::Order;
 use super::schedule::Schedule;
 
 /// The state of a query at planning time. Times are nanoseconds since 1970.
 #[derive(Debug, Clone)]
-pub struct Candidate<'a> {
+pub struct Candidate {
     pub schedule: Schedule,
     pub created: i64,
     /// The recorded time of the last run; `None` before the first.
@@ -16,8 +17,8 @@ pub struct Candidate<'a> {
     pub failures: u32,
     /// The time since which all sources still have their points.
     pub kept_since: i64,
-    /// The queries that write to the sources of this one.
-    pub after: &'a [usize],
+    /// Points before this time may have expired before a source's policy was lengthened.
+    pub expired_before: i64,
 }
 
 /// The execution state of a query.
@@ -56,7 +57,7 @@ pub struct Plan {
 /// reads the output of others waits for them, so that it does not miss late results. It stays at most half of
 /// `catch_up_max` behind.
 #[must_use]
-pub fn plan(queries: &[Candidate<'_>], now: i64, catch_up_max: i64) -> Plan {
+pub fn plan(queries: &[Candidate], order: &Order, now: i64, catch_up_max: i64) -> Plan {
     let oldest = now.saturating_sub(catch_up_max);
     let patient_until = now.saturating_sub(catch_up_max / 2);
     let pending: Vec<Option<i64>> = queries
@@ -68,10 +69,10 @@ pub fn plan(queries: &[Candidate<'_>], now: i64, catch_up_max: i64) -> Plan {
         })
         .collect();
     let mut runs: Vec<(usize, Run)> = Vec::new();
+    let writers_due = order.least_of_writers(&pending);
     for (at, query) in queries.iter().enumerate() {
         let due = query.due(now, oldest);
-        let behind = query.after.iter().filter_map(|at| pending[*at]).min();
-        let until = behind.map_or(now, |due| patient_until.max(due.saturating_sub(1)));
+        let until = writers_due[at].map_or(now, |due| patient_until.max(due.saturating_sub(1)));
         if query.state != State::Idle || due > until {
             continue;
         }
@@ -88,7 +89,7 @@ pub fn plan(queries: &[Candidate<'_>], now: i64, catch_up_max: i64) -> Plan {
     }
 }
 
-impl Candidate<'_> {
+impl Candidate {
     /// The time at which the next run is due, which is not much earlier than `oldest`.
     #[must_use]
     pub fn due(&self, now: i64, oldest: i64) -> i64 {
@@ -133,12 +134,22 @@ impl Candidate<'_> {
     /// complete one.
     fn readable(&self, times: Range<i64>, now: i64) -> Option<Range<i64>> {
         let kept = now.saturating_sub(self.kept_since);
-        let start = match self.schedule.interval.mean() <= kept {
-            true => self.schedule.first_from(self.kept_since),
+        let schedule = &self.schedule;
+        let intervals = i64::from(schedule.previous_intervals) + 1;
+        let start = if schedule.interval.mean().saturating_mul(intervals) <= kept {
+            schedule.first_complete_from(self.kept_since)
+        } else if schedule.interval.mean() <= kept {
+            schedule.first_from(self.kept_since)
+        } else {
             // Such an interval never has all its points. Like InfluxDB, compute it from the existing ones.
-            false => self.schedule.start_of(self.kept_since),
+            schedule.start_of(self.kept_since)
         };
-        let readable = times.start.max(start)..times.end;
+        // Intervals that had not ended at the last run have no complete result to lose.
+        let unfinished = schedule.start_of(self.last.unwrap_or(self.created));
+        let intact = schedule
+            .first_complete_from(self.expired_before)
+            .min(unfinished);
+        let readable = times.start.max(start).max(intact)..times.end;
         (!readable.is_empty()).then_some(readable)
     }
 
@@ -158,13 +169,14 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::continuous::order::Link;
 
     const SECOND: i64 = 1_000_000_000;
     const MINUTE: i64 = 60 * SECOND;
     const HOUR: i64 = 60 * MINUTE;
     const DAY: i64 = 24 * HOUR;
 
-    fn minutely(last: Option<i64>) -> Candidate<'static> {
+    fn minutely(last: Option<i64>) -> Candidate {
         Candidate {
             schedule: Schedule {
                 interval: Period::Fixed(MINUTE),
@@ -172,18 +184,25 @@ mod tests {
                 every: None,
                 span: None,
                 zone: None,
+                previous_intervals: 0,
             },
             created: 0,
             last,
             state: State::Idle,
             failures: 0,
             kept_since: i64::MIN,
-            after: &[],
+            expired_before: i64::MIN,
         }
     }
 
-    fn only(candidate: Candidate<'_>, now: i64) -> Option<Run> {
-        let mut plan = plan(&[candidate], now, DAY);
+    /// The second query reads what the first one writes.
+    fn chain() -> Order {
+        let (writers, readers) = (vec![0], vec![1]);
+        Order::from_links(2, vec![Link { writers, readers }])
+    }
+
+    fn only(candidate: Candidate, now: i64) -> Option<Run> {
+        let mut plan = plan(&[candidate], &Order::default(), now, DAY);
         assert!(plan.runs.len() <= 1);
         plan.runs.pop().map(|(_, run)| run)
     }
@@ -200,7 +219,7 @@ mod tests {
                 state,
                 ..minutely(Some(9 * MINUTE))
             };
-            let plan = plan(&[busy], ended, DAY);
+            let plan = plan(&[busy], &Order::default(), ended, DAY);
             assert_eq!((plan.runs.len(), plan.lag), (0, 5 * SECOND));
         }
     }
@@ -294,14 +313,25 @@ mod tests {
     }
 
     #[test]
+    fn resampling_spares_intervals_that_lost_points_before_a_longer_policy() {
+        let now = 20 * HOUR;
+        let mut query = minutely(Some(now - MINUTE));
+        query.schedule.span = Some(Period::Fixed(5 * HOUR));
+        query.expired_before = 17 * HOUR + 1;
+        let start = |query: &Candidate| only(query.clone(), now).unwrap().times.unwrap().start;
+        assert_eq!(start(&query), 17 * HOUR + MINUTE);
+        query.schedule.previous_intervals = 1;
+        assert_eq!(start(&query), 17 * HOUR + 2 * MINUTE);
+        query.expired_before = now;
+        assert_eq!(start(&query), now - MINUTE);
+    }
+
+    #[test]
     fn a_query_follows_those_that_write_what_it_reads() {
         let now = 10 * MINUTE;
-        let reader = |last| Candidate {
-            after: &[0],
-            ..minutely(Some(last))
-        };
-        let places = |queries: &[Candidate<'_>]| {
-            let runs = plan(queries, now, DAY).runs;
+        let reader = |last| minutely(Some(last));
+        let places = |queries: &[Candidate]| {
+            let runs = plan(queries, &chain(), now, DAY).runs;
             runs.into_iter()
                 .map(|(at, run)| (at, run.times.unwrap()))
                 .collect::<Vec<_>>()
@@ -327,11 +357,8 @@ mod tests {
             ..minutely(Some(0))
         };
         let half = now - DAY / 2;
-        let reader = Candidate {
-            after: &[0],
-            ..minutely(Some(half - MINUTE))
-        };
-        let runs = plan(&[fails, reader], now, DAY).runs;
+        let reader = minutely(Some(half - MINUTE));
+        let runs = plan(&[fails, reader], &chain(), now, DAY).runs;
         assert_eq!(runs.len(), 1);
         assert_eq!(runs[0].1.times, Some(half - MINUTE..half));
     }
@@ -353,7 +380,7 @@ mod tests {
     /// A simulation with a clock and two queries, the second of which reads the output of the first.
     struct World {
         now: i64,
-        queries: [Candidate<'static>; 2],
+        queries: [Candidate; 2],
         running: [Option<Run>; 2],
         /// For each query, the number of source points of each interval at its last computation, by start time. The
         /// first query writes one point per interval.
@@ -376,7 +403,7 @@ mod tests {
                 query.failures = 0;
                 self.over(at, &run);
             }
-            for (at, run) in plan(&self.queries, self.now, 3650 * DAY).runs {
+            for (at, run) in plan(&self.queries, &chain(), self.now, 3650 * DAY).runs {
                 if run.times.is_none() {
                     self.over(at, &run);
                     continue;
@@ -416,7 +443,6 @@ mod tests {
             let mut queries = [minutely(None), minutely(None)];
             queries[0].schedule.interval = Period::Fixed(minutes * MINUTE);
             queries[1].schedule.interval = Period::Fixed(minutes * times as i64 * MINUTE);
-            queries[1].after = &[0];
             let created = DAY + created * SECOND;
             queries.iter_mut().for_each(|query| query.created = created);
             let first = queries[1].schedule.first_from(created);

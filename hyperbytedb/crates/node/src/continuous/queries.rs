@@ -2,13 +2,15 @@
 
 use std::collections::HashMap;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use storage::{ContinuousQuery, Engine, Policy, Schema};
+use storage::{ContinuousQuery, Engine, Schema};
 
 use super::definition::Definition;
-use super::order::order;
+use super::order::Order;
 use super::plan::{Candidate, State};
+use super::sources::Retention;
 
 /// The delay after the first failure of a query, which doubles with each further failure.
 const REST_MIN: Duration = Duration::from_secs(10);
@@ -28,13 +30,20 @@ impl Id {
         let millis = self.query.created.millis().saturating_add(1);
         i64::try_from(millis.saturating_mul(1_000_000)).unwrap_or(i64::MAX) - 1
     }
+
+    /// Returns true if the query still exists, and no rename has changed it.
+    #[must_use]
+    pub fn is_current(&self, schema: &Schema) -> bool {
+        let database = schema.databases.get(&self.database);
+        database.is_some_and(|database| database.continuous_queries.contains(&self.query))
+    }
 }
 
 /// A query that can run.
 #[derive(Debug)]
 pub struct Known {
     pub id: Id,
-    pub definition: Definition,
+    pub definition: Arc<Definition>,
     pub is_running: bool,
     /// The number of failures since the last successful run.
     pub failures: u32,
@@ -70,6 +79,8 @@ pub enum Cause {
     Refused,
     /// The statement cannot be executed as it is.
     Invalid,
+    /// A privilege, a database or a retention policy is missing. A retry fails until somebody provides it.
+    Blocked,
     /// A retry may succeed.
     Passing,
 }
@@ -78,7 +89,7 @@ impl Failure {
     /// Returns true if a retry would fail in the same way.
     #[must_use]
     pub fn is_final(&self) -> bool {
-        self.cause != Cause::Passing
+        matches!(self.cause, Cause::Refused | Cause::Invalid)
     }
 }
 
@@ -88,8 +99,8 @@ pub struct Queries {
     /// Includes the queries that never run.
     ids: Vec<Id>,
     pub known: Vec<Known>,
-    /// For each query in `known`, the queries that write to its sources.
-    after: Vec<Vec<usize>>,
+    /// The dependencies between the queries in `known`.
+    pub order: Order,
     /// The queries that never run, with the reason.
     pub idle: Vec<(Id, String)>,
 }
@@ -98,7 +109,7 @@ impl Known {
     fn new(id: Id, definition: Definition) -> Self {
         Self {
             id,
-            definition,
+            definition: Arc::new(definition),
             is_running: false,
             failures: 0,
             rests_until: None,
@@ -142,22 +153,12 @@ impl Known {
             _ => State::Idle,
         }
     }
-
-    /// The time since which all sources still have their points. `kept_since` returns it for a single policy.
-    pub fn kept_since(&self, schema: &Schema, kept_since: impl Fn(&Policy) -> i64) -> i64 {
-        let sources = self.definition.sources().into_iter();
-        let policies = sources.filter_map(|source| {
-            let database = schema.databases.get(source.database.as_deref()?)?;
-            database.policy(source.retention_policy.as_deref()).ok()
-        });
-        policies.map(kept_since).max().unwrap_or(i64::MIN)
-    }
 }
 
 impl Queries {
-    /// Reloads the queries if the schema has changed them.
-    pub fn update(&mut self, schema: &Schema) {
-        let Some(ids) = self.changed(schema) else {
+    /// Reloads the queries if the schema has changed them. The schema is locked only to compare and copy their texts.
+    pub fn update(&mut self, engine: &Engine) {
+        let Some(ids) = engine.with_schema(|schema| self.changed(schema)) else {
             return;
         };
         let before = std::mem::take(&mut self.known).into_iter();
@@ -175,7 +176,7 @@ impl Queries {
                 continue;
             }
             let id = id.clone();
-            match Definition::parse(&id.query.text) {
+            match Definition::parse(&id.query.text, id.created_ns()) {
                 Ok(Some(definition)) => self.known.push(Known::new(id, definition)),
                 Ok(None) => {
                     let reason = "it has no aggregate over GROUP BY time(…), so it never runs";
@@ -185,8 +186,8 @@ impl Queries {
             }
         }
         self.ids = ids;
-        let definitions = self.known.iter().map(|known| &known.definition);
-        self.after = order(&definitions.collect::<Vec<_>>());
+        let definitions = self.known.iter().map(|known| &*known.definition);
+        self.order = Order::new(&definitions.collect::<Vec<_>>());
     }
 
     /// All queries, or `None` if they are unchanged.
@@ -208,32 +209,30 @@ impl Queries {
         Some(ids.collect())
     }
 
-    /// The queries that write to the sources of one in `known`.
-    #[must_use]
-    pub fn writers_of(&self, at: usize) -> &[usize] {
-        self.after.get(at).map_or(&[], Vec::as_slice)
-    }
-
     /// The query with the given id, if it still exists.
     pub fn get_mut(&mut self, id: &Id) -> Option<&mut Known> {
-        self.known.iter_mut().find(|known| known.id == *id)
+        let older = self
+            .known
+            .partition_point(|known| known.id.query.created < id.query.created);
+        self.known[older..].iter_mut().find(|known| known.id == *id)
     }
 
-    /// The planning state of each query at `now`, in the order of `known`.
+    /// The planning state of each query, in the order of `known`.
     #[must_use]
-    pub fn candidates(&self, engine: &Engine, schema: &Schema, now: i64) -> Vec<Candidate<'_>> {
+    pub fn candidates(&self, engine: &Engine) -> Vec<Candidate> {
         let moment = Instant::now();
-        let candidates = self.known.iter().zip(&self.after).map(|(known, after)| {
+        let candidates = self.known.iter().map(|known| {
             let id = &known.id;
-            let of = (id.database.clone(), id.query.name.clone());
+            let key = (id.database.clone(), id.query.name.clone());
+            let retention = Retention::new(&known.definition, engine);
             Candidate {
-                schedule: known.definition.schedule(now),
+                schedule: known.definition.schedule,
                 created: id.created_ns(),
-                last: schema.last_runs.get(&of).copied(),
+                last: engine.with_schema(|schema| schema.last_runs.get(&key).copied()),
                 state: known.state(moment),
                 failures: known.failures,
-                kept_since: known.kept_since(schema, |policy| engine.kept_since(policy)),
-                after,
+                kept_since: retention.kept_since,
+                expired_before: retention.expired_before,
             }
         });
         candidates.collect()

@@ -1,5 +1,6 @@
 //! Executes the continuous queries of all databases.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use tokio::time::{Instant, sleep_until};
 use super::plan::{Plan, Run, plan};
 use super::queries::{Done, Failure, Id, Known, Queries};
 use super::runner::{Runner, failure};
+use super::sources::SourceTables;
 use crate::auth::Users;
 use crate::feed::Cluster;
 use crate::monitor::Statistics;
@@ -39,6 +41,8 @@ pub struct ContinuousQueries {
     settings: Settings,
     statistics: Arc<Statistics>,
     queries: Arc<Mutex<Queries>>,
+    /// The planned runs that wait for a free slot. Planning looks at all queries, so it is not repeated for each run.
+    planned: VecDeque<(Id, Run)>,
     running: JoinSet<Ended>,
     ended: Vec<Ended>,
     next_look: Instant,
@@ -72,6 +76,7 @@ impl ContinuousQueries {
             settings,
             statistics,
             queries,
+            planned: VecDeque::new(),
             running: JoinSet::new(),
             ended: Vec::new(),
             next_look: Instant::now(),
@@ -82,49 +87,86 @@ impl ContinuousQueries {
     fn look(&mut self) {
         let queries = self.queries.clone();
         let mut queries = queries.lock();
-        // A run that overlapped a rename may have missed its points. It belongs to no query then, and is repeated.
-        self.engine.with_schema(|schema| queries.update(schema));
         for ended in std::mem::take(&mut self.ended) {
             self.end(&mut queries, ended);
         }
         let leads = self.cluster.as_ref().is_none_or(|cluster| cluster.leads());
-        let now = self.engine.now_ns();
-        let catch_up_max = i64::try_from(self.settings.catch_up_max.as_nanos());
-        let plan = self.engine.with_schema(|schema| {
-            queries.update(schema);
-            match leads {
-                true => {
-                    let candidates = queries.candidates(&self.engine, schema, now);
-                    plan(&candidates, now, catch_up_max.unwrap_or(i64::MAX))
-                }
-                false => Plan::default(),
+        if self.planned.is_empty() || !leads {
+            self.plan(&mut queries, leads);
+        }
+        while self.running.len() < self.settings.concurrent_max
+            && let Some((id, run)) = self.planned.pop_front()
+        {
+            if let Some(known) = self.current(&mut queries, &id) {
+                self.begin(known, run);
             }
-        });
+        }
+    }
+
+    /// The state of a query, unless it was dropped or changed by a rename.
+    fn current<'a>(&self, queries: &'a mut Queries, id: &Id) -> Option<&'a mut Known> {
+        let is_current = self.engine.with_schema(|schema| id.is_current(schema));
+        queries.get_mut(id).filter(|_| is_current)
+    }
+
+    fn plan(&mut self, queries: &mut Queries, leads: bool) {
+        queries.update(&self.engine);
+        let catch_up_max = i64::try_from(self.settings.catch_up_max.as_nanos()).unwrap_or(i64::MAX);
+        let plan = if leads {
+            let candidates = queries.candidates(&self.engine);
+            plan(
+                &candidates,
+                &queries.order,
+                self.engine.now_ns(),
+                catch_up_max,
+            )
+        } else {
+            Plan::default()
+        };
         let lag = u64::try_from(plan.lag).unwrap_or(0);
         self.statistics.continuous_lag_ns.set(lag);
+        self.planned.clear();
         let mut without_times = Vec::new();
-        for (at, run) in plan.runs {
-            let known = &mut queries.known[at];
+        for (index, run) in plan.runs {
+            let known = &mut queries.known[index];
             if run.times.is_none() {
                 without_times.push(self.over(known, &run));
-            } else if self.running.len() < self.settings.concurrent_max {
-                self.begin(known, run, now);
+            } else {
+                self.planned.push_back((known.id.clone(), run));
             }
         }
         self.note(&without_times);
     }
 
-    fn begin(&mut self, known: &mut Known, run: Run, now: i64) {
+    fn begin(&mut self, known: &mut Known, run: Run) {
         known.is_running = true;
         let (id, runner) = (known.id.clone(), self.runner.clone());
         let times = run.times.clone().unwrap_or_default();
-        let select = known.definition.select(&times, now);
+        let (definition, now) = (&known.definition, self.engine.now_ns());
+        let sources = SourceTables::new(definition, &self.engine);
+        let parts = sources.split_by_types(&definition.schedule, times.clone());
+        let batches = parts
+            .iter()
+            .map(|part| Ok(vec![definition.select(part, now)?]));
+        let batches: Result<Vec<_>, _> = batches.collect();
         self.statistics.continuous_running.add(1);
         self.running.spawn(async move {
-            let outcome = match select {
-                Ok(select) => runner.run(&id, vec![select], times).await,
+            let began = Instant::now();
+            let written = match batches {
+                Ok(batches) => runner.run(&id, &batches).await,
                 Err(error) => Err(failure(&error)),
             };
+            let outcome = written.and_then(|written| {
+                let (points, took) = (written.points, began.elapsed());
+                written.missing.map_or(
+                    Ok(Done {
+                        times,
+                        points,
+                        took,
+                    }),
+                    Err,
+                )
+            });
             Ended { id, run, outcome }
         });
     }
@@ -141,13 +183,24 @@ impl ContinuousQueries {
                 tracing::warn!(database, query, error, "continuous query failed");
             }
         }
-        // The query may have been dropped in the meantime.
-        let Some(known) = queries.get_mut(&id) else {
+        // A run that overlapped a rename may have missed its points. It belongs to no query then, and is repeated.
+        let Some(known) = self.current(queries, &id) else {
+            // A second rename may restore the query before the next update notices the first.
+            if let Some(known) = queries.get_mut(&id) {
+                known.is_running = false;
+            }
             return;
         };
         if known.end(outcome, std::time::Instant::now()) {
             let last = self.over(known, &run);
             self.note(&[last]);
+        }
+        if let Some(cluster) = &self.cluster {
+            let outcome = (known.failures, known.error.as_deref());
+            let now = self.engine.now_ns();
+            cluster
+                .run_errors
+                .record(&id.database, &id.query, outcome, now);
         }
     }
 
@@ -192,6 +245,7 @@ impl Worker for ContinuousQueries {
         let first = tokio::select! {
             () = sleep_until(self.next_look) => {
                 self.next_look = Instant::now() + self.settings.run_interval;
+                self.planned.clear();
                 None
             }
             // Other queries may be waiting for this one.

@@ -1,15 +1,13 @@
 //! Executes one run of a continuous query with the privileges of its owner.
 
-use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use influxql::ast::{Query, SelectStatement, Statement};
 use query::error::QueryError;
-use tokio::time::Instant;
 
-use super::queries::{Cause, Done, Failure, Id};
+use super::queries::{Cause, Failure, Id};
 use crate::auth::{Users, authorize};
 use crate::statements::{QueryService, spawn_query};
 
@@ -22,6 +20,14 @@ pub struct Runner {
     pub timeout: Option<Duration>,
 }
 
+/// The result of a run that is not repeated.
+#[derive(Debug, Default)]
+pub struct Written {
+    pub points: usize,
+    /// Why some points are missing. An invalid statement takes precedence over refused points.
+    pub missing: Option<Failure>,
+}
+
 /// Cancels a blocking run when its future is dropped.
 struct Cancel(Arc<AtomicBool>);
 
@@ -32,17 +38,25 @@ impl Drop for Cancel {
 }
 
 impl Runner {
-    /// Computes a time range with one or more statements and writes the points.
+    /// Executes batches of statements in order and writes the points. A batch that can never succeed does not stop the
+    /// others.
     ///
     /// # Errors
-    /// When the owner lacks a privilege, or the statement fails.
-    pub async fn run(
-        &self,
-        id: &Id,
-        selects: Vec<SelectStatement>,
-        times: Range<i64>,
-    ) -> Result<Done, Failure> {
-        let began = Instant::now();
+    /// When a batch fails and a retry may succeed.
+    pub async fn run(&self, id: &Id, batches: &[Vec<SelectStatement>]) -> Result<Written, Failure> {
+        let mut written = Written::default();
+        for batch in batches {
+            match self.run_batch(id, batch.clone()).await {
+                Ok(points) => written.points += points,
+                Err(failure) if !failure.is_final() => return Err(failure),
+                Err(failure) if failure.cause == Cause::Invalid => written.missing = Some(failure),
+                Err(failure) => written.missing = written.missing.or(Some(failure)),
+            }
+        }
+        Ok(written)
+    }
+
+    async fn run_batch(&self, id: &Id, selects: Vec<SelectStatement>) -> Result<usize, Failure> {
         if let Some(select) = selects.first() {
             self.check_rights(select, id)?;
         }
@@ -55,11 +69,7 @@ impl Runner {
         };
         let points = spawn_query(run).await;
         let points = points.unwrap_or(Err(QueryError::Killed));
-        Ok(Done {
-            points: points.map_err(|error| failure(&error))?,
-            took: began.elapsed(),
-            times,
-        })
+        points.map_err(|error| failure(&error))
     }
 
     /// Checks that the owner still has the privileges for the query's sources and target.
@@ -67,7 +77,7 @@ impl Runner {
         // The privileges may be granted again.
         let again = |message| Failure {
             message,
-            cause: Cause::Passing,
+            cause: Cause::Blocked,
         };
         let owner = id.query.owner.as_deref();
         let identity = self.users.named(owner).map_err(|error| {
@@ -93,6 +103,7 @@ pub fn failure(error: &QueryError) -> Failure {
         cause: match error {
             QueryError::Refused(_) => Cause::Refused,
             QueryError::Invalid(_) => Cause::Invalid,
+            QueryError::DatabaseNotFound(_) | QueryError::PolicyNotFound(_) => Cause::Blocked,
             _ => Cause::Passing,
         },
     }

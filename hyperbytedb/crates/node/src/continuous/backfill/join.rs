@@ -90,6 +90,7 @@ mod tests {
             every: None,
             span: span.map(Period::Fixed),
             zone: None,
+            previous_intervals: 0,
         };
         can_join(&select, &schedule)
     }

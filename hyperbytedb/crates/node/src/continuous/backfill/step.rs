@@ -15,6 +15,9 @@ const STEP_MAX: Duration = Duration::from_secs(5);
 /// The delay after the first failure of a single interval, which doubles with each further failure.
 const REST_MIN: Duration = Duration::from_secs(10);
 const REST_MAX: Duration = Duration::from_secs(600);
+/// The number of failures of a single interval, about an hour of them, after which a backfill gives up. Renames and the
+/// backfills that read its results wait for it.
+const FAILURES_MAX: u32 = 12;
 
 /// The intervals of a backfill: all that contain a time of its range and have ended. `oldest` is the time of the oldest
 /// point; without one, there is nothing to compute.
@@ -67,7 +70,11 @@ pub fn runs(schedule: &Schedule, times: &Range<i64>) -> Vec<Range<i64>> {
     let mut last = schedule.noted(times.start);
     while last < times.end {
         let due = schedule.next(last).min(times.end);
-        runs.extend(schedule.range(due, due));
+        if schedule.looks_back() {
+            runs.extend(schedule.range(due, due));
+        } else {
+            runs.push(last..due);
+        }
         last = due;
     }
     runs
@@ -80,8 +87,6 @@ pub struct Pace {
     pub intervals: i64,
     failures: u32,
     rests_until: Option<Instant>,
-    /// The end of the last step. Backfills take turns.
-    pub last: Option<Instant>,
 }
 
 impl Default for Pace {
@@ -90,7 +95,6 @@ impl Default for Pace {
             intervals: 1,
             failures: 0,
             rests_until: None,
-            last: None,
         }
     }
 }
@@ -101,8 +105,13 @@ impl Pace {
         self.rests_until.is_some_and(|until| now < until)
     }
 
+    #[must_use]
+    pub fn gives_up(&self) -> bool {
+        self.failures >= FAILURES_MAX
+    }
+
     /// Adapts the size of the next step to the duration of this one.
-    pub fn succeed(&mut self, took: Duration, now: Instant) {
+    pub fn succeed(&mut self, took: Duration) {
         let intervals = match took {
             took if took < STEP_MIN => self.intervals.saturating_mul(2),
             took if took > STEP_MAX => self.intervals / 2,
@@ -110,7 +119,6 @@ impl Pace {
         };
         *self = Self {
             intervals: intervals.max(1),
-            last: Some(now),
             ..Self::default()
         };
     }
@@ -118,7 +126,6 @@ impl Pace {
     /// Halves the next step in case this one was too large. Returns false if it was a single interval; the backfill
     /// then rests.
     pub fn fail(&mut self, now: Instant) -> bool {
-        self.last = Some(now);
         if self.intervals > 1 {
             self.intervals /= 2;
             return true;
@@ -145,6 +152,7 @@ mod tests {
             every: None,
             span: None,
             zone: None,
+            previous_intervals: 0,
         }
     }
 
@@ -252,12 +260,12 @@ mod tests {
         let now = Instant::now();
         let mut pace = Pace::default();
         for _ in 0..5 {
-            pace.succeed(Duration::ZERO, now);
+            pace.succeed(Duration::ZERO);
         }
         assert_eq!(pace.intervals, 32);
-        pace.succeed(STEP_MIN, now);
+        pace.succeed(STEP_MIN);
         assert_eq!(pace.intervals, 32);
-        pace.succeed(2 * STEP_MAX, now);
+        pace.succeed(2 * STEP_MAX);
         assert_eq!(pace.intervals, 16);
         for _ in 0..4 {
             assert!(pace.fail(now));
@@ -266,8 +274,12 @@ mod tests {
         assert!(!pace.fail(now));
         assert!(pace.rests(now) && !pace.rests(now + REST_MIN));
         assert!(!pace.fail(now));
-        assert!(pace.rests(now + REST_MIN));
-        pace.succeed(STEP_MIN, now);
+        assert!(pace.rests(now + REST_MIN) && !pace.gives_up());
+        for _ in 2..FAILURES_MAX {
+            pace.fail(now);
+        }
+        assert!(pace.gives_up());
+        pace.succeed(STEP_MIN);
         assert!(!pace.rests(now) && pace.failures == 0);
     }
 }

@@ -1,29 +1,29 @@
 //! The worker that computes backfills, one step after the other.
+//!
+//! Backfills take turns in rounds. The worker looks at all queries once for each round, so the cost of a step does not
+//! depend on the number of backfills.
 
-use std::collections::HashMap;
-use std::ops::Range;
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use influxql::ast::{Fill, SelectStatement};
 use parking_lot::Mutex;
 use storage::{Backfill, BackfillState, BackfillStep, Engine, Schema, Version};
 use tokio::time::sleep;
 
-use super::step::{Pace, intervals, next, runs};
-use super::{join, points};
+use super::prepare::{Step, prepare};
+use super::step::Pace;
 use crate::auth::Users;
-use crate::continuous::queries::{Cause, Failure, Id, Known, Queries};
+use crate::continuous::definition::Definition;
+use crate::continuous::queries::{Cause, Failure, Id, Queries};
 use crate::continuous::run::Settings;
-use crate::continuous::runner::{Runner, failure};
+use crate::continuous::runner::{Runner, Written, failure};
 use crate::feed::{Changes, Cluster};
 use crate::statements::{QueryService, backfills};
 use crate::worker::Worker;
 
 /// The longest time after which a running step notices that its backfill was cancelled.
 const NOTICE: Duration = Duration::from_secs(1);
-/// A step seldom takes longer.
-const MARGIN_NS: i64 = 60_000_000_000;
 
 /// The worker that computes the backfills of continuous queries.
 pub struct Backfills {
@@ -36,18 +36,16 @@ pub struct Backfills {
     run_interval: Duration,
     /// By the version of the backfill.
     paces: HashMap<Version, Pace>,
+    /// The queries whose backfills still have their turn in this round.
+    round: VecDeque<(Id, Arc<Definition>)>,
     is_idle: bool,
 }
 
-/// A part of a backfill.
-struct Step {
+/// A backfill that has its turn.
+struct Turn {
     id: Id,
     backfill: Backfill,
-    /// `None` if nothing is left.
-    times: Option<Range<i64>>,
-    statements: Result<Vec<SelectStatement>, Failure>,
-    /// The statements write the same points, of which the last counts.
-    overlap: bool,
+    step: Result<Step, Failure>,
 }
 
 impl Backfills {
@@ -71,6 +69,7 @@ impl Backfills {
             queries,
             run_interval: settings.run_interval,
             paces: HashMap::new(),
+            round: VecDeque::new(),
             is_idle: false,
         }
     }
@@ -79,108 +78,78 @@ impl Backfills {
         self.cluster.as_ref().is_none_or(|cluster| cluster.leads())
     }
 
-    /// The next step of a backfill that neither rests nor waits for another. They take turns.
-    fn next(&mut self) -> Option<Step> {
+    /// Starts a round of the backfills that neither rest nor wait for another.
+    fn start_round(&mut self) {
+        let mut queries = self.queries.lock();
+        queries.update(&self.engine);
+        let running: Vec<Option<Version>> = self.engine.with_schema(|schema| {
+            let all = backfills::by_query(schema);
+            let known = queries.known.iter().map(|known| {
+                let backfill =
+                    all.get(&(known.id.database.as_str(), known.id.query.name.as_str()))?;
+                (backfill.progress.state == BackfillState::Running).then_some(backfill.created)
+            });
+            known.collect()
+        });
+        let versions: HashSet<&Version> = running.iter().flatten().collect();
+        self.paces.retain(|version, _| versions.contains(version));
+        let awaited = queries.order.least_of_writers(&running);
+        let moment = Instant::now();
+        let ready = queries.known.iter().enumerate().filter(|(index, _)| {
+            let rests = |version| {
+                self.paces
+                    .get(&version)
+                    .is_some_and(|pace| pace.rests(moment))
+            };
+            awaited[*index].is_none() && running[*index].is_some_and(|version| !rests(version))
+        });
+        self.round = ready
+            .map(|(_, known)| (known.id.clone(), known.definition.clone()))
+            .collect();
+    }
+
+    fn next_turn(&mut self) -> Option<Turn> {
         if !self.leads() {
+            self.round.clear();
             return None;
         }
-        let (engine, queries) = (self.engine.clone(), self.queries.clone());
-        let mut queries = queries.lock();
-        engine.with_schema(|schema| {
-            queries.update(schema);
-            let known = queries.known.iter();
-            let running: Vec<_> = known.map(|known| running(schema, &known.id)).collect();
-            let is_running = |of: &Version| {
-                let mut running = running.iter().flatten();
-                running.any(|backfill| backfill.created == *of)
+        if self.round.is_empty() {
+            self.start_round();
+        }
+        while let Some((id, definition)) = self.round.pop_front() {
+            let Some(mut backfill) = self
+                .engine
+                .with_schema(|schema| running(schema, &id).cloned())
+            else {
+                continue;
             };
-            self.paces.retain(|of, _| is_running(of));
-            let moment = Instant::now();
-            let ready = running.iter().enumerate().filter_map(|(at, backfill)| {
-                let created = (*backfill)?.created;
-                // The query reads what these still have to write.
-                let mut writers = queries.writers_of(at).iter();
-                let waits = writers.any(|writer| running[*writer].is_some());
-                let pace = self.paces.get(&created).copied().unwrap_or_default();
-                (!waits && !pace.rests(moment)).then_some((pace.last, created, at))
-            });
-            let (.., at) = ready.min()?;
-            Some(self.step(&queries.known[at], running[at]?, schema))
-        })
+            let count = self.paces.entry(backfill.created).or_default().intervals;
+            let step = prepare(&definition, &mut backfill, count, &self.engine);
+            let step = step.map_err(|error| failure(&error));
+            return Some(Turn { id, backfill, step });
+        }
+        None
     }
 
-    fn step(&self, known: &Known, backfill: &Backfill, schema: &Schema) -> Step {
-        let now = self.engine.now_ns();
-        let definition = &known.definition;
-        // An offset of now() must be the same in all steps.
-        let began = created_ns(backfill);
-        let schedule = definition.schedule(began);
-        let next_point = |time| points::next_time(definition, schema, time);
-        let mut backfill = backfill.clone();
-        let progress = &mut backfill.progress;
-        if progress.times.is_none() {
-            let all = intervals(&schedule, &backfill.range, next_point(i64::MIN), now);
-            progress.done_ns = all.start;
-            progress.times = Some((all.start, all.end));
-        }
-        let left = progress.done_ns..progress.times.map_or(progress.done_ns, |(_, end)| end);
-        let readable = known.kept_since(schema, |policy| self.engine.kept_since(policy));
-        // Points that expire while a step runs would be refused.
-        let writable = points::writable_since(definition, schema, now.saturating_add(MARGIN_NS));
-        let allowed = schedule.first_from(readable.max(writable));
-        let pace = self.paces.get(&backfill.created);
-        let count = pace.copied().unwrap_or_default().intervals;
-        let times = next(&schedule, &left, allowed, next_point, count);
-        let joins = join::can_join(definition.statement(), &schedule);
-        let runs = match &times {
-            None => Vec::new(),
-            Some(times) if joins => vec![times.clone()],
-            Some(times) => runs(&schedule, times),
-        };
-        let statements = runs.into_iter().map(|run| {
-            let times = run.start.max(allowed)..run.end;
-            let mut select = definition.select(&times, began)?;
-            if joins {
-                select.fill = Fill::None;
+    /// Executes the statements of a step.
+    async fn compute(&self, turn: &Turn) -> Result<Written, Failure> {
+        let step = turn.step.as_ref().map_err(Clone::clone)?;
+        let written = self.runner.run(&turn.id, &step.batches).await?;
+        match written.missing {
+            Some(failure) if failure.cause == Cause::Invalid && !step.has_mixed_types => {
+                Err(failure)
             }
-            Ok(select)
-        });
-        let statements: Result<Vec<_>, _> = statements.collect();
-        Step {
-            id: known.id.clone(),
-            statements: statements.map_err(|error| failure(&error)),
-            overlap: schedule.looks_back(),
-            backfill,
-            times,
+            _ => Ok(written),
         }
     }
 
-    /// Executes the statements of a step and returns the number of points written.
-    async fn compute(&self, step: &Step) -> Result<u64, Failure> {
-        let statements = step.statements.as_ref().map_err(Clone::clone)?;
-        let at_once = if step.overlap { 1 } else { usize::MAX };
-        let (mut points, mut refused) = (0, None);
-        for statements in statements.chunks(at_once) {
-            let times = step.times.clone().unwrap_or_default();
-            let run = self.runner.run(&step.id, statements.to_vec(), times);
-            match run.await {
-                Ok(done) => points += done.points as u64,
-                Err(failure) if failure.cause == Cause::Refused => {
-                    refused.get_or_insert(failure);
-                }
-                Err(failure) => return Err(failure),
-            }
-        }
-        refused.map_or(Ok(points), Err)
-    }
-
-    /// Returns when the backfill of a step is no longer to be computed here.
-    async fn obsolete(&self, step: &Step) {
+    /// Returns when the backfill of a turn is no longer to be computed here.
+    async fn obsolete(&self, turn: &Turn) {
         loop {
             sleep(NOTICE.min(self.run_interval)).await;
             let runs = |schema: &Schema| {
-                let backfill = running(schema, &step.id);
-                backfill.is_some_and(|backfill| backfill.created == step.backfill.created)
+                let backfill = running(schema, &turn.id);
+                backfill.is_some_and(|backfill| backfill.created == turn.backfill.created)
             };
             if !self.leads() || !self.engine.with_schema(runs) {
                 return;
@@ -189,38 +158,34 @@ impl Backfills {
     }
 
     /// Notes the outcome of a step.
-    fn end(&mut self, step: Step, outcome: Result<u64, Failure>, took: Duration) {
-        let mut backfill = step.backfill;
+    fn end(&mut self, turn: Turn, outcome: Result<Written, Failure>, took: Duration) {
+        let mut backfill = turn.backfill;
         let pace = self.paces.entry(backfill.created).or_default();
         let progress = &mut backfill.progress;
-        let mut advance = |points| {
-            pace.succeed(took, Instant::now());
-            progress.points += points;
-            progress.error = None;
-            let end = progress.times.map_or(progress.done_ns, |(_, end)| end);
-            progress.done_ns = step.times.as_ref().map_or(end, |times| times.end);
-            if progress.done_ns >= end {
-                progress.state = BackfillState::Finished;
+        match turn.step.and_then(|step| Ok((step, outcome?))) {
+            Ok((step, written)) => {
+                pace.succeed(took);
+                progress.points += written.points as u64;
+                progress.error = None;
+                let missing = written.missing.map(|failure| failure.message);
+                progress.refused = progress.refused.take().or(missing).or(step.omission);
+                let end = progress.times.map_or(progress.done_ns, |(_, end)| end);
+                progress.done_ns = step.times.map_or(end, |times| times.end);
+                if progress.done_ns >= end {
+                    progress.state = BackfillState::Finished;
+                }
             }
-        };
-        match outcome {
-            Ok(points) => advance(points),
-            Err(Failure {
-                message,
-                cause: Cause::Refused,
-            }) => {
-                advance(0);
-                progress.refused.get_or_insert(message);
-            }
-            Err(_) if pace.fail(Instant::now()) => return,
             Err(Failure { message, cause }) => {
-                if cause == Cause::Invalid {
+                if cause != Cause::Blocked && pace.fail(Instant::now()) {
+                    return;
+                }
+                if cause != Cause::Passing || pace.gives_up() {
                     progress.state = BackfillState::Failed;
                 }
                 progress.error = Some(message);
             }
         }
-        self.note(&step.id, backfill);
+        self.note(&turn.id, backfill);
     }
 
     fn note(&mut self, id: &Id, backfill: Backfill) {
@@ -228,9 +193,10 @@ impl Backfills {
         let progress = &backfill.progress;
         let (points, error) = (progress.points, backfills::error(&backfill));
         match progress.state {
-            BackfillState::Finished => {
-                tracing::info!(database, query, points, error, "backfill finished");
+            BackfillState::Finished if error.is_some() => {
+                tracing::warn!(database, query, points, error, "backfill is incomplete");
             }
+            BackfillState::Finished => tracing::info!(database, query, points, "backfill finished"),
             _ if progress.error.is_some() => {
                 tracing::warn!(database, query, error, "backfill failed");
             }
@@ -253,18 +219,18 @@ impl Worker for Backfills {
     const NAME: &'static str = "backfills";
 
     async fn work(&mut self) {
-        let next = tokio::task::block_in_place(|| self.next());
-        self.is_idle = next.is_none();
-        let Some(step) = next else {
+        let began = Instant::now();
+        let turn = tokio::task::block_in_place(|| self.next_turn());
+        self.is_idle = turn.is_none();
+        let Some(turn) = turn else {
             return;
         };
-        let began = Instant::now();
         let outcome = tokio::select! {
-            outcome = self.compute(&step) => outcome,
-            () = self.obsolete(&step) => return,
+            outcome = self.compute(&turn) => outcome,
+            () = self.obsolete(&turn) => return,
         };
         // Noting the progress waits for writes, or for the cluster.
-        tokio::task::block_in_place(|| self.end(step, outcome, began.elapsed()));
+        tokio::task::block_in_place(|| self.end(turn, outcome, began.elapsed()));
     }
 
     async fn rest(&mut self) {
@@ -276,15 +242,12 @@ impl Worker for Backfills {
 
 /// The backfill of a query, if it is running.
 fn running<'a>(schema: &'a Schema, id: &Id) -> Option<&'a Backfill> {
-    let database = schema.databases.get(&id.database)?;
+    let database = schema
+        .databases
+        .get(&id.database)
+        .filter(|_| id.is_current(schema))?;
     let mut backfills = database.backfills.iter();
     backfills.find(|backfill| {
         backfill.query == id.query.name && backfill.progress.state == BackfillState::Running
     })
-}
-
-/// The time at which a backfill was started.
-fn created_ns(backfill: &Backfill) -> i64 {
-    let millis = i64::try_from(backfill.created.millis()).unwrap_or(i64::MAX);
-    millis.saturating_mul(1_000_000)
 }

@@ -1,0 +1,77 @@
+//! Where the target of a query accepts points, and where it has results already.
+
+use std::ops::Range;
+
+use influxql::ast::MeasurementName;
+use storage::{Engine, Result, TableName};
+
+use crate::continuous::definition::Definition;
+use crate::continuous::schedule::Schedule;
+use crate::continuous::sources::{SourceTables, policy};
+
+/// The earliest time of points that the target of the query accepts at `now`.
+#[must_use]
+pub fn writable_since(definition: &Definition, engine: &Engine, now: i64) -> i64 {
+    let since = engine.with_schema(|schema| {
+        let policy = policy(definition.target()?, schema)?;
+        Some(policy.cutoff(now).max(policy.write_window(now).0))
+    });
+    since.unwrap_or(i64::MIN)
+}
+
+/// The tables to which a query writes.
+#[must_use]
+pub fn tables(definition: &Definition, sources: &SourceTables) -> Vec<TableName> {
+    let Some(target) = definition.target() else {
+        return Vec::new();
+    };
+    let table = |measurement| TableName {
+        database: target.database.clone().unwrap_or_default(),
+        policy: target.retention_policy.clone().unwrap_or_default(),
+        measurement,
+    };
+    match &target.name {
+        MeasurementName::Name(name) => vec![table(name.clone())],
+        _ => sources.names().map(table).collect(),
+    }
+}
+
+/// The intervals of a time range in which none of the tables has a point. Adjacent ones are joined.
+///
+/// # Errors
+/// When a file cannot be read.
+pub fn without_results(
+    tables: &[TableName],
+    engine: &Engine,
+    schedule: &Schedule,
+    times: Range<i64>,
+) -> Result<Vec<Range<i64>>> {
+    let mut empty: Vec<Range<i64>> = Vec::new();
+    let mut open = vec![times];
+    while let Some(times) = open.pop() {
+        if !has_points(tables, engine, &times)? {
+            match empty.last_mut() {
+                Some(last) if last.end == times.start => last.end = times.end,
+                _ => empty.push(times),
+            }
+            continue;
+        }
+        let middle = schedule.start_of(times.start.midpoint(times.end));
+        let middle = middle.max(schedule.end_of(times.start));
+        if middle < times.end {
+            open.extend([middle..times.end, times.start..middle]);
+        }
+    }
+    Ok(empty)
+}
+
+fn has_points(tables: &[TableName], engine: &Engine, times: &Range<i64>) -> Result<bool> {
+    for table in tables {
+        if let Some(view) = engine.read_view(table, (times.start, times.end - 1))?
+            && !view.present(&view.table.series())?.is_empty()
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}

@@ -1,0 +1,111 @@
+//! Matches many regular expressions against many names without trying every pair.
+//!
+//! Nearly every pattern for measurements contains text that each match must begin or end with, such as `cpu_` in
+//! `/^cpu_.*/`. Only names that contain such a text are tried, and a pattern without candidates is not even compiled.
+
+use std::collections::{BTreeSet, HashMap};
+
+use query::expression::compile_regex;
+use regex_syntax::hir::literal::{ExtractKind, Extractor};
+
+/// A regular expression for the names of measurements.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Pattern {
+    pub text: String,
+    /// Every matching name contains one of these. The empty literal stands for any name.
+    literals: Vec<Vec<u8>>,
+}
+
+impl Pattern {
+    #[must_use]
+    pub fn new(text: &str) -> Self {
+        Self {
+            text: text.to_string(),
+            literals: required_literals(text).unwrap_or_else(|| vec![Vec::new()]),
+        }
+    }
+}
+
+/// The prefixes or the suffixes of all matches, whichever are longer; `None` if they are unknown.
+fn required_literals(text: &str) -> Option<Vec<Vec<u8>>> {
+    // The compiled expression has the text in the syntax of the library, which differs from Go's.
+    let tree = regex_syntax::parse(compile_regex(text).ok()?.as_str()).ok()?;
+    let ends = [ExtractKind::Prefix, ExtractKind::Suffix];
+    let ends = ends.map(|kind| Extractor::new().kind(kind).extract(&tree));
+    let longest = ends.iter().max_by_key(|end| end.min_literal_len())?;
+    let literals = longest.literals()?.iter();
+    Some(
+        literals
+            .map(|literal| literal.as_bytes().to_vec())
+            .collect(),
+    )
+}
+
+/// For each pattern, the indexes of the names that it matches, in ascending order.
+#[must_use]
+pub fn matches(patterns: &[&Pattern], names: &[&str]) -> Vec<Vec<usize>> {
+    let literals = patterns.iter().flat_map(|pattern| &pattern.literals);
+    let mut containing: HashMap<&[u8], Vec<usize>> = literals
+        .map(|literal| (literal.as_slice(), Vec::new()))
+        .collect();
+    let lengths: BTreeSet<usize> = containing.keys().map(|literal| literal.len()).collect();
+    for (index, name) in names.iter().map(|name| name.as_bytes()).enumerate() {
+        for length in lengths.range(..=name.len()) {
+            for start in 0..=name.len() - length {
+                if let Some(found) = containing.get_mut(&name[start..start + length])
+                    && found.last() != Some(&index)
+                {
+                    found.push(index);
+                }
+            }
+        }
+    }
+    let matching = patterns.iter().map(|pattern| {
+        let literals = pattern.literals.iter();
+        let candidates = literals.flat_map(|literal| &containing[literal.as_slice()]);
+        let mut candidates: Vec<usize> = candidates.copied().collect();
+        if candidates.is_empty() {
+            return candidates;
+        }
+        let Ok(regex) = compile_regex(&pattern.text) else {
+            return Vec::new();
+        };
+        candidates.retain(|index| regex.is_match(names[*index]));
+        candidates.sort_unstable();
+        candidates.dedup();
+        candidates.shrink_to_fit();
+        candidates
+    });
+    matching.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+    use proptest::sample::select;
+
+    use super::*;
+
+    const PARTS: &[&str] = &[
+        "a", "b", "ab", "ä", "^", "$", ".*", ".", "|", "(a|b1)", "a?", "b+", "[ab]", r"\d", r"\b",
+        "(?i)A", r"\Qa.\E",
+    ];
+
+    proptest! {
+        #[test]
+        fn matches_are_those_of_trying_every_pair(
+            texts in vec(vec(select(PARTS), 0..4).prop_map(|parts| parts.concat()), 1..4),
+            names in vec("[abä1.]{0,4}", 0..12),
+        ) {
+            let patterns: Vec<Pattern> = texts.iter().map(|text| Pattern::new(text)).collect();
+            let names: Vec<&str> = names.iter().map(String::as_str).collect();
+            let found = matches(&patterns.iter().collect::<Vec<_>>(), &names);
+            for (text, found) in texts.iter().zip(found) {
+                let regex = compile_regex(text).unwrap();
+                let expected: Vec<usize> = (0..names.len()).filter(|index| regex.is_match(names[*index])).collect();
+                prop_assert_eq!(found, expected, "{}", text);
+            }
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! What the storage engine knows about the sources of a continuous query: where they have points, since when these are
+//! complete, and where a field changes its type.
+
+use std::collections::HashMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use influxql::ast::{Measurement, MeasurementName};
+use points::FieldType;
+use query::expression::compile_regex;
+use storage::{Engine, Policy, Schema, Table, shard_group};
+
+use super::definition::Definition;
+use super::schedule::Schedule;
+
+/// What retention has removed from the sources of a query. Times are nanoseconds since 1970.
+pub struct Retention {
+    /// The time since which the policies of all sources keep their points.
+    pub kept_since: i64,
+    /// Points before this time may have expired before a policy was lengthened.
+    pub expired_before: i64,
+}
+
+impl Retention {
+    #[must_use]
+    pub fn new(definition: &Definition, engine: &Engine) -> Self {
+        let sources = definition.sources();
+        engine.with_schema(|schema| {
+            let policies = || sources.iter().filter_map(|source| policy(source, schema));
+            let kept_since = policies().map(|policy| engine.kept_since(policy)).max();
+            let expired_before = policies()
+                .filter_map(|policy| policy.expired_before_ns)
+                .max();
+            Self {
+                kept_since: kept_since.unwrap_or(i64::MIN),
+                expired_before: expired_before.unwrap_or(i64::MIN),
+            }
+        })
+    }
+}
+
+/// The retention policy of a measurement. Stored queries name it and its database.
+pub fn policy<'a>(measurement: &Measurement, schema: &'a Schema) -> Option<&'a Policy> {
+    let database = schema.databases.get(measurement.database.as_deref()?)?;
+    database
+        .policy(measurement.retention_policy.as_deref())
+        .ok()
+}
+
+/// The tables that a query reads, each with the duration of its shard groups.
+pub struct SourceTables(Vec<(Arc<Table>, i64)>);
+
+/// The type in which a statement reads each field: by the index of the table, and without one for all tables together.
+type FieldTypes = HashMap<(Option<usize>, String), FieldType>;
+
+impl SourceTables {
+    #[must_use]
+    pub fn new(definition: &Definition, engine: &Engine) -> Self {
+        let sources = definition.sources().into_iter();
+        Self(
+            sources
+                .filter_map(|source| tables(source, engine))
+                .flatten()
+                .collect(),
+        )
+    }
+
+    pub fn names(&self) -> impl Iterator<Item = String> {
+        self.0
+            .iter()
+            .map(|(table, _)| table.name().measurement.clone())
+    }
+
+    /// The earliest time from `time` on at which there may be a point.
+    #[must_use]
+    pub fn next_time(&self, time: i64) -> Option<i64> {
+        self.0
+            .iter()
+            .filter_map(|(table, _)| table.next_time(time))
+            .min()
+    }
+
+    /// Returns true if fields of one name have several types, at different times or in different tables.
+    #[must_use]
+    pub fn has_mixed_types(&self) -> bool {
+        let mut types = HashMap::new();
+        let mut fields = self.0.iter().flat_map(|(table, _)| table.field_types());
+        fields.any(|(name, found)| *types.entry(name).or_insert(found) != found)
+    }
+
+    /// Splits whole intervals wherever a field changes its type. A statement reads a field in one type only, so across
+    /// such a change it would skip or convert values that a statement for a single interval reads as they are.
+    #[must_use]
+    pub fn split_by_types(&self, schedule: &Schedule, times: Range<i64>) -> Vec<Range<i64>> {
+        if schedule.end_of(times.start) >= times.end || !self.has_mixed_types() {
+            return vec![times];
+        }
+        let (mut parts, mut types) = (Vec::new(), FieldTypes::new());
+        let (mut part_start, mut start) = (times.start, times.start);
+        while start < times.end {
+            // All intervals within the same shard groups see the same types.
+            let group_ends = self
+                .0
+                .iter()
+                .map(|(_, duration)| shard_group(start, *duration).1);
+            let next_group = group_ends.min().unwrap_or(i64::MAX).saturating_add(1);
+            let end = schedule.start_of(next_group).max(schedule.end_of(start));
+            let found = self.field_types(start..end.min(times.end));
+            let differs = |(key, found)| types.get(key).is_some_and(|before| before != found);
+            if found.iter().any(differs) {
+                parts.push(part_start..start);
+                part_start = start;
+                types.clear();
+            }
+            types.extend(found);
+            start = end;
+        }
+        parts.push(part_start..times.end);
+        parts
+    }
+
+    fn field_types(&self, times: Range<i64>) -> FieldTypes {
+        let mut types = FieldTypes::new();
+        for (index, (table, duration)) in self.0.iter().enumerate() {
+            let from = shard_group(times.start, *duration).0;
+            let to = shard_group(times.end - 1, *duration).1;
+            for (name, found) in table.fields_in((from, to)) {
+                let common = types.entry((None, name.clone())).or_insert(found);
+                *common = found.min(*common);
+                types.insert((Some(index), name), found);
+            }
+        }
+        types
+    }
+}
+
+/// The tables of a source. Patterns are matched after the schema is unlocked.
+fn tables(source: &Measurement, engine: &Engine) -> Option<Vec<(Arc<Table>, i64)>> {
+    let database = source.database.as_deref()?;
+    let (policy, mut tables) = engine.with_schema(|schema| {
+        let tables = match &source.name {
+            MeasurementName::Name(name) => schema.tables_of(database, name),
+            _ => schema.tables(Some(database)),
+        };
+        Some((policy(source, schema)?.clone(), tables))
+    })?;
+    tables.retain(|table| table.policy() == policy.name);
+    if let MeasurementName::Regex(pattern) = &source.name {
+        let pattern = compile_regex(pattern).ok()?;
+        tables.retain(|table| pattern.is_match(&table.name().measurement));
+    }
+    let tables = tables
+        .into_iter()
+        .map(|table| (table, policy.shard_duration_ns));
+    Some(tables.collect())
+}
