@@ -448,6 +448,7 @@ impl Services {
             statements: components.statements.clone(),
             continuous: ContinuousList {
                 engine: components.engine.clone(),
+                cluster: components.cluster.clone(),
                 queries: components.continuous.clone(),
             },
             compactions: Compactions::default(),

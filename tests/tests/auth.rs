@@ -443,7 +443,9 @@ fn a_continuous_query_gets_no_further_than_its_owner() {
         );
         assert_eq!(run_as(client, &basic(user), "db", &text).status, 200);
     };
+    admin(client, "GRANT ALL ON db TO reader");
     create("reader", "forbidden");
+    admin(client, "GRANT READ ON db TO reader");
     create("both", "allowed");
     // Write current points until an interval of one second with points has ended.
     wait::until(

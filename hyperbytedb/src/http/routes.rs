@@ -185,7 +185,10 @@ impl Backends {
             Action::Statements => {
                 operate::statements(&request.method, parameters, &self.statements)
             }
-            Action::ContinuousQueries => Ok(ping::json(StatusCode::OK, &self.continuous.json())),
+            Action::ContinuousQueries => {
+                let list = tokio::task::block_in_place(|| self.continuous.json());
+                Ok(ping::json(StatusCode::OK, &list))
+            }
             Action::Storage => Ok(compaction::usage(engine)),
             Action::Compact => self.compactions.handle(engine, request).await,
             Action::Backup => self.backups.handle(engine, request).await,

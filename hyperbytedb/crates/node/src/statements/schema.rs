@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use influxql::ast::{
-    BinaryOp, CreateDatabase, DeleteSeries, Expr, MeasurementName, PolicyOptions, Source, Statement,
+    BinaryOp, CreateDatabase, DataType, DeleteSeries, Expr, MeasurementName, PolicyOptions, Source,
+    Statement,
 };
 use influxql::deeper;
 use influxql::split_condition;
@@ -11,9 +12,7 @@ use query::context::QueryContext;
 use query::error::QueryError;
 use query::output::SeriesChunk;
 use regex::Regex;
-use storage::{
-    BackfillStep, Change, Engine, MeasurementScope, PolicyChange, SeriesPredicate, Table,
-};
+use storage::{Change, Engine, MeasurementScope, PolicyChange, SeriesPredicate, Table};
 
 use super::names::check_name;
 use super::shards::ShardIds;
@@ -47,7 +46,7 @@ pub fn apply(
             return measurements::alter(alter, catalog.forward_ns, (engine, changes), context);
         }
         Statement::CreateContinuousQuery(create) => {
-            continuous_queries::create(create, identity.name(), engine.now_ns(), changes)?
+            continuous_queries::create(create, identity, engine.now_ns(), changes)?
         }
         Statement::Backfill {
             name,
@@ -56,11 +55,12 @@ pub fn apply(
         } => backfills::start(
             (database, name),
             condition.as_ref(),
+            identity,
             engine.now_ns(),
             changes,
         )?,
         Statement::KillBackfill { name, database } => {
-            backfills::change(database, name, BackfillStep::Cancel, changes)?;
+            backfills::kill((database, name), identity, changes)?;
         }
         Statement::DropContinuousQuery { name, database } => {
             changes.make(&Change::DropContinuousQuery {
@@ -367,10 +367,10 @@ fn predicate_within(
             })
         }
         Expr::Binary { op, lhs, rhs } => {
-            let (Expr::VarRef { name, .. }, value) = (lhs.as_ref(), rhs.as_ref()) else {
+            let (Expr::VarRef { name, cast }, value) = (lhs.as_ref(), rhs.as_ref()) else {
                 return Err(invalid());
             };
-            if is_field(name) {
+            if cast.map_or_else(|| is_field(name), |cast| cast != DataType::Tag) {
                 return Err(Refused::Field);
             }
             match (op, value) {
