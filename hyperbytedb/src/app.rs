@@ -445,6 +445,7 @@ impl Services {
             statements: components.statements.clone(),
             continuous: ContinuousList {
                 engine: components.engine.clone(),
+                cluster: components.cluster.clone(),
                 queries: components.continuous.clone(),
             },
             compactions: Compactions::default(),
