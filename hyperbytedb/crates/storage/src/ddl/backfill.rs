@@ -69,7 +69,7 @@ pub(crate) fn change_backfill(
 fn replace(backfills: &mut Vec<Backfill>, changed: Backfill) {
     match backfills
         .iter_mut()
-        .find(|backfill| backfill.created == changed.created)
+        .find(|backfill| backfill.query == changed.query && backfill.created == changed.created)
     {
         Some(backfill) => *backfill = changed,
         None => {

@@ -161,3 +161,17 @@ fn the_latest_state_survives_restarts_whichever_record_has_it() {
         assert_eq!(held(&engine), expected, "round {round}");
     }
 }
+
+#[test]
+fn a_snapshot_replaces_the_record_of_a_backfill() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = engine(directory.path());
+    create(&engine);
+    change(&engine, start(50, false)).unwrap();
+    let mut snapshot = engine.schema_snapshot();
+    snapshot.databases[0].backfills[0].progress.state = BackfillState::Finished;
+    engine.install_schema(&snapshot).unwrap();
+    drop(engine);
+    let backfill = held(&self::engine(directory.path())).unwrap();
+    assert_eq!(backfill.progress.state, BackfillState::Finished);
+}
