@@ -10,9 +10,9 @@ use super::database::Database;
 use super::file::FileEntry;
 use super::record::{LastRun, TableName, Tombstone, User};
 use super::{
-    APPLIED, BACKFILL, DATABASE, FILE, FORMAT_ALTERED, FORMAT_WITH_FIELDS, GARBAGE, Garbage,
-    IDENTITY, Identity, LAST_RUN, NEW, POSITION, Position, RESULT, SERIES, SUMS, SYNCING, TABLE,
-    TOMBSTONE, TableRecord, USER, WATERMARKS,
+    APPLIED, DATABASE, FILE, FORMAT_ALTERED, FORMAT_WITH_FIELDS, GARBAGE, Garbage, IDENTITY,
+    Identity, LAST_RUN, NEW, POSITION, Position, RESULT, SERIES, SUMS, SYNCING, TABLE, TOMBSTONE,
+    TableRecord, USER, WATERMARKS,
 };
 use crate::wal::Watermarks;
 
@@ -135,7 +135,7 @@ impl CatalogTransaction {
     pub fn remove_database_name(&mut self, name: &str) {
         self.batch.delete(database_key(DATABASE, name));
         self.remove_prefix(&database_key(LAST_RUN, name));
-        self.remove_prefix(&database_key(BACKFILL, name));
+        self.remove_backfills(name);
     }
 
     pub fn table(&mut self, table: &TableName, record: &TableRecord) {
@@ -223,7 +223,7 @@ impl CatalogTransaction {
             .delete(with_number(database_key(TOMBSTONE, database), seq));
     }
 
-    fn remove_prefix(&mut self, prefix: &[u8]) {
+    pub(super) fn remove_prefix(&mut self, prefix: &[u8]) {
         let mut end = prefix.to_vec();
         // The next key without the prefix; kinds are below 0xFF.
         while let Some(last) = end.pop() {

@@ -148,6 +148,8 @@ impl Plan {
     ) {
         let schema = state.schema.read();
         for own in schema.databases.values() {
+            // The snapshot has the backfills in the records of its databases.
+            changes.remove_backfills(&own.name);
             if self.databases.contains(own.stored_name()) {
                 changes.remove_database(own);
             } else if !snapshot
