@@ -607,3 +607,35 @@ fn parentheses_and_an_offset_of_now_take_effect_in_all_steps() {
         300
     );
 }
+
+#[test]
+fn concurrent_backfills_do_not_rewrite_the_other_queries() {
+    const QUERIES: usize = 20;
+    const TEXT_BYTES: usize = 4_000;
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    client.write("d", &minutes(3));
+    let padding = "x".repeat(TEXT_BYTES);
+    for number in 0..QUERIES {
+        client.run(&format!(
+            "CREATE CONTINUOUS QUERY q{number} ON d BEGIN SELECT max(v) INTO o FROM m WHERE host != '{padding}' GROUP BY time(1d) END"
+        ));
+    }
+    let bytes_written = || {
+        let io = std::fs::read_to_string(format!("/proc/{}/io", node.pid())).expect("its counters");
+        let bytes = io
+            .lines()
+            .find_map(|line| line.strip_prefix("wchar: ")?.parse::<usize>().ok());
+        bytes.expect("wchar")
+    };
+    let before = bytes_written();
+    let backfills = (0..QUERIES).map(|number| format!("BACKFILL CONTINUOUS QUERY q{number} ON d"));
+    client.run(&backfills.collect::<Vec<_>>().join("; "));
+    for number in 0..QUERIES {
+        wait_for(client, &format!("q{number}"), "finished");
+    }
+    let written = bytes_written() - before;
+    assert!(written < QUERIES * QUERIES * TEXT_BYTES, "{written} bytes");
+}
