@@ -18,10 +18,14 @@ pub(super) fn cast_to_tag(condition: &Expr) -> Vec<String> {
     names
 }
 
+/// Returns true for a name with a cast that only a field can have.
+pub(super) fn is_cast_to_field(expr: &Expr) -> bool {
+    matches!(expr, Expr::VarRef { cast: Some(cast), .. } if *cast != DataType::Tag)
+}
+
 /// Replaces each comparison that casts a name to a field by a constant.
 pub(super) fn replace_field_comparisons(condition: &Expr, value: bool) -> Expr {
     let part = |part: &Expr| Box::new(deeper(|| replace_field_comparisons(part, value)));
-    let is_field = |side: &Expr| matches!(side, Expr::VarRef { cast: Some(cast), .. } if *cast != DataType::Tag);
     match condition {
         Expr::Paren(inner) => Expr::Paren(part(inner)),
         Expr::Binary {
@@ -37,7 +41,7 @@ pub(super) fn replace_field_comparisons(condition: &Expr, value: bool) -> Expr {
             op: BinaryOp::Eq | BinaryOp::NotEq | BinaryOp::EqRegex | BinaryOp::NotEqRegex,
             lhs,
             rhs,
-        } if is_field(lhs) || is_field(rhs) => Expr::Boolean(value),
+        } if is_cast_to_field(lhs) || is_cast_to_field(rhs) => Expr::Boolean(value),
         other => other.clone(),
     }
 }

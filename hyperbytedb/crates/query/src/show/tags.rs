@@ -4,6 +4,7 @@ use arrow_array::builder::StringBuilder;
 use influxql::ast::{BinaryOp, Expr, ShowTagKeys, ShowTagValues, TagKeyFilter};
 use influxql::deeper;
 
+use super::casts::is_cast_to_field;
 use super::predicate::Predicate;
 use super::{Names, Show, bounds, chunk, measurements_of, most, page, strings};
 use crate::error::QueryError;
@@ -85,7 +86,9 @@ fn split_values(condition: Option<Expr>) -> (Option<Expr>, Option<Expr>) {
         }
         Expr::Paren(inner) => deeper(|| split_values(Some(inner.take()))),
         expr => {
-            let on_value = |e: &Expr| matches!(e, Expr::VarRef { name, .. } if name == "value");
+            let on_value = |e: &Expr| {
+                matches!(e, Expr::VarRef { name, .. } if name == "value") && !is_cast_to_field(e)
+            };
             if expr.any(on_value) {
                 (None, Some(condition))
             } else {

@@ -114,6 +114,11 @@ fn casts_in_show_choose_between_a_tag_and_a_field() {
             result(""),
             "{statement}"
         );
+        assert_eq!(
+            result("WHERE value::field = 'c'"),
+            result(""),
+            "{statement}"
+        );
         assert_ne!(result("WHERE host::tag = 'c'"), result(""), "{statement}");
     }
     let counted = run(
