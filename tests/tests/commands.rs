@@ -125,7 +125,7 @@ fn scripts_can_tell_how_a_command_ended() {
 #[test]
 fn tables_fit_the_terminal() {
     if let Err(reason) = tools::program("script", "bsdutils") {
-        return tools::skip("tables", &reason);
+        return tools::cannot_run("tables", &reason);
     }
     let sandbox = Sandbox::new();
     let node = sandbox.start();

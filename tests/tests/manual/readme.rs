@@ -22,7 +22,7 @@ fn a_newcomer_gets_a_node_and_its_first_answers() {
     clone.args(["clone", "--quiet", "--no-tags"]);
     let cloned = clone.arg(&repository).arg(&tree).output();
     if !cloned.is_ok_and(|ended| ended.status.success()) {
-        return tools::skip("the README", "this tree is no clone");
+        return tools::cannot_run("the README", "this tree is no clone");
     }
     // Provides the binaries that `make run` would compile.
     let built = tree.join("target/release");
