@@ -285,7 +285,7 @@ impl Import {
         };
         let rejected = self.rejected.as_ref().map(named).transpose()?;
         let (progress, from) = match self.resume {
-            true => Progress::open(&self.path)?,
+            true => Progress::open(&self.path, self.database.as_deref())?,
             false => (None, Mark::default()),
         };
         let shared = Shared::new(Refused::new(rejected), Ended::new(progress));

@@ -62,6 +62,9 @@ impl Fingerprint {
 #[derive(Serialize, Deserialize)]
 struct Note {
     file: Fingerprint,
+    /// The option `--db`, on which the mark's target depends.
+    #[serde(default)]
+    database_option: Option<String>,
     mark: Mark,
 }
 
@@ -69,6 +72,7 @@ struct Note {
 pub struct Progress {
     path: PathBuf,
     file: Fingerprint,
+    database_option: Option<String>,
 }
 
 impl Progress {
@@ -76,8 +80,8 @@ impl Progress {
     /// An import from standard input cannot be resumed.
     ///
     /// # Errors
-    /// When the progress file cannot be read, or belongs to another file.
-    pub fn open(file: &Path) -> io::Result<(Option<Self>, Mark)> {
+    /// When the progress file cannot be read, or belongs to another file or another `--db`.
+    pub fn open(file: &Path, database: Option<&str>) -> io::Result<(Option<Self>, Mark)> {
         if file.to_str() == Some("-") {
             return Ok((None, Mark::default()));
         }
@@ -97,8 +101,26 @@ impl Progress {
                 path.display()
             )));
         }
+        let database_option = database.map(str::to_string);
+        if let Some(note) = note
+            .as_ref()
+            .filter(|note| note.database_option != database_option)
+        {
+            let earlier = note.database_option.as_ref();
+            return Err(io::Error::other(format!(
+                "{} belongs to an import {}: resume with the same option, or remove it to start over",
+                path.display(),
+                earlier.map_or("without --db".to_string(), |name| format!(
+                    "with --db {name:?}"
+                ))
+            )));
+        }
         let from = note.map(|note| note.mark).unwrap_or_default();
-        let progress = Self { path, file: now };
+        let progress = Self {
+            path,
+            file: now,
+            database_option,
+        };
         Ok((Some(progress), from))
     }
 
@@ -111,6 +133,7 @@ impl Progress {
         new.as_mut_os_string().push(".new");
         let note = Note {
             file: self.file.clone(),
+            database_option: self.database_option.clone(),
             mark,
         };
         fs::write(&new, serde_json::to_vec(&note)?)?;
@@ -135,10 +158,24 @@ mod tests {
 
     fn mark(offset: u64) -> Mark {
         Mark {
-            source: None,
-            used_default: false,
             place: Place { offset, line: 1 },
             ..Mark::default()
+        }
+    }
+
+    #[test]
+    fn resume_with_another_database_is_rejected() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("lines");
+        fs::write(&file, "m v=1 1\n").unwrap();
+        let options = [None, Some("a"), Some("b")];
+        for first in options {
+            let mut progress = Progress::open(&file, first).unwrap().0.unwrap();
+            progress.note(mark(4)).unwrap();
+            for second in options {
+                assert_eq!(Progress::open(&file, second).is_ok(), first == second);
+            }
+            progress.end().unwrap();
         }
     }
 
@@ -147,17 +184,17 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("lines");
         fs::write(&file, "m v=1 1\n").unwrap();
-        let (progress, from) = Progress::open(&file).unwrap();
+        let (progress, from) = Progress::open(&file, None).unwrap();
         assert_eq!(from, Mark::default());
         let mut progress = progress.unwrap();
         progress.note(mark(20)).unwrap();
-        assert_eq!(Progress::open(&file).unwrap().1, mark(20));
+        assert_eq!(Progress::open(&file, None).unwrap().1, mark(20));
         // Otherwise, the beginning of another file with the same name would be skipped.
         fs::write(&file, "m v=2 1\n").unwrap();
-        let refused = Progress::open(&file).err().unwrap().to_string();
+        let refused = Progress::open(&file, None).err().unwrap().to_string();
         assert!(refused.contains("lines.progress"), "{refused}");
         fs::write(&file, "m v=1 1\n").unwrap();
         progress.end().unwrap();
-        assert_eq!(Progress::open(&file).unwrap().1, Mark::default());
+        assert_eq!(Progress::open(&file, None).unwrap().1, Mark::default());
     }
 }
