@@ -342,3 +342,23 @@ fn a_disk_that_fills_up_while_the_bucket_is_away_takes_writes_again_after_it() {
     let rows = node.client().rows("d", "SELECT count(s) FROM m");
     assert_eq!(rows[0][1], written);
 }
+
+#[test]
+fn node_recovered_from_files_starts_with_the_new_prefix_that_it_is_told_to_use() {
+    let Some(service) = BucketService::moto() else {
+        return;
+    };
+    let mut place = sandbox(&service);
+    let node = place.start();
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", "m v=1 1");
+    node.kill();
+    process_tests::cluster::wipe(place.path(), &["meta"]);
+    let (is_recovered, output) = run_offline(&place, &["recover", "--from", "files"]);
+    assert!(
+        is_recovered && output.contains("set a new storage.s3.prefix"),
+        "{output}"
+    );
+    place.set("storage.s3", "prefix", "\"recovered\"");
+    assert_eq!(place.start().client().rows("d", "SELECT v FROM m").len(), 1);
+}

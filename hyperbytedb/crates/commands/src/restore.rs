@@ -12,7 +12,9 @@ use hyper::{Method, StatusCode};
 use influxql::quote_ident;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use storage::backup::{self, Manifest, verify_copy};
-use storage::{DeclaredType, DirectoryLock, Engine, EngineConfig, LOCK_FILE, Privilege};
+use storage::{
+    DeclaredType, DirectoryLock, Engine, EngineConfig, LOCK_FILE, Privilege, StorageError,
+};
 use tempfile::TempDir;
 
 use super::backup::{key_of, names, read};
@@ -409,7 +411,7 @@ impl Read for Lines {
 pub fn recover(recover: &Recover, config: &Config) -> ExitCode {
     ended(match recover.from.as_str() {
         "s3" => recover_bucket(config, recover.force),
-        _ => recover_files(&config.engine()),
+        _ => recover_files(&config.engine(), config.mirror().is_some()),
     })
 }
 
@@ -434,9 +436,18 @@ fn recover_bucket(config: &Config, force: bool) -> Result<(), Failed> {
     Ok(())
 }
 
-fn recover_files(config: &EngineConfig) -> Result<(), Failed> {
+fn recover_files(config: &EngineConfig, has_bucket: bool) -> Result<(), Failed> {
     let _no_node_runs = DirectoryLock::take(config)?;
-    let recovered = backup::recover(config)?;
+    let recovered = match backup::recover(config) {
+        Err(StorageError::Elsewhere { files }) => {
+            return Err(format!(
+                "{files} data file(s) are only in the bucket, so the files on this disk are incomplete: use \
+                 `hyperbytedb recover --from s3 --force`, which loses the points that have not reached the bucket"
+            )
+            .into());
+        }
+        recovered => recovered?,
+    };
     for (path, reason) in &recovered.unreadable {
         print(&format!("skipped {}: {reason}\n", path.display()));
     }
@@ -455,5 +466,11 @@ fn recover_files(config: &EngineConfig) -> Result<(), Failed> {
         count(recovered.files as u64, "file"),
         count(recovered.databases as u64, "database"),
     ));
+    if has_bucket {
+        // Taking the bucket over would delete whatever this disk has lost along with its catalog.
+        warn(
+            "the bucket belongs to the lost catalog: set a new storage.s3.prefix before you start the node",
+        );
+    }
     Ok(())
 }
