@@ -120,9 +120,13 @@ pub struct ClockTrust {
 impl ClockTrust {
     /// The state at the start of a node.
     pub fn resume(record: ClockRecord, start: Instant) -> Self {
+        let mut trusted = Reference::before_start(record.trusted_ns, start);
+        if record.suspect.is_some() {
+            // A clock that was wrong gets no benefit of the doubt: it may only be less wrong now.
+            trusted.tolerance_ns = DRIFT_MAX_NS;
+        }
         Self {
-            trusted: (record.trusted_ns >= SET_NS)
-                .then(|| Reference::before_start(record.trusted_ns, start)),
+            trusted: (record.trusted_ns >= SET_NS).then_some(trusted),
             suspect: record.suspect.map(|suspect| Suspect {
                 reference: Reference::before_start(suspect.wall_ns, start),
                 steady: Duration::from_secs(suspect.steady_secs),
@@ -255,6 +259,13 @@ mod tests {
         assert!(!node.restart(0));
         assert!(!node.restart(2 * DAY_NS));
         assert!(node.restart(-5 * DAY_NS));
+    }
+
+    #[test]
+    fn restart_with_a_smaller_error_keeps_suspicion() {
+        let mut node = Node::new();
+        assert!(!node.jump(400 * DAY_NS));
+        assert!(!node.restart(-395 * DAY_NS));
     }
 
     #[test]
