@@ -131,7 +131,7 @@ impl InfluxDbSettings {
             (
                 self.listens_too_widely(config),
                 "bind-address in [http]: the node would listen on all addresses; set \
-                 HYPERBYTEDB__SERVER__BIND_ADDRESS to the IP address to listen on, or remove the setting",
+                 HYPERBYTEDB__SERVER__BIND_ADDRESS to one address, such as 127.0.0.1, or remove the setting",
             ),
         ];
         let failed = checks.into_iter().filter(|(has_failed, _)| *has_failed);

@@ -44,7 +44,11 @@ impl Variables {
                 parsed.directories.push((ours, value.clone()));
                 continue;
             }
-            match key_of_variable(name) {
+            // InfluxDB numbers its listeners, and there is one here.
+            let name = name
+                .strip_prefix("UDP_0_")
+                .map_or_else(|| name.to_string(), |key| format!("UDP_{key}"));
+            match key_of_variable(&name) {
                 Some(("", key)) => {
                     parsed.keys.insert(key.to_string(), value.as_str().into());
                 }
@@ -69,6 +73,24 @@ impl Variables {
 mod tests {
     use super::*;
     use crate::config::influxdb::InfluxDbSettings;
+
+    #[test]
+    fn variables_turn_off_the_listener_and_the_subscriptions_of_a_file() {
+        let file = "[[udp]]\nenabled = true\n[subscriber]\nenabled = true"
+            .parse()
+            .unwrap();
+        let variables = ["INFLUXDB_UDP_0_ENABLED", "INFLUXDB_SUBSCRIBER_ENABLED"];
+        let variables = variables.map(|name| (name.to_string(), "false".to_string()));
+        let converted = InfluxDbSettings::new(&file, variables.into()).converted;
+        for section in ["udp", "subscriptions"] {
+            assert_eq!(
+                converted.ours[section]["enabled"],
+                false.into(),
+                "{section}"
+            );
+        }
+        assert_eq!(converted.unmatched, [""; 0]);
+    }
 
     #[test]
     fn variables_are_keys_of_the_file() {
