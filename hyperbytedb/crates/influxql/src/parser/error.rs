@@ -26,6 +26,16 @@ pub enum ParseError {
 }
 
 impl ParseError {
+    /// Hides the token that was found, because it may be a secret.
+    pub(super) fn redacted(mut self) -> Self {
+        if let ParseError::Unexpected { found, .. } = &mut self
+            && found != "EOF"
+        {
+            *found = "[REDACTED]".to_string();
+        }
+        self
+    }
+
     /// The position of the error, if known.
     #[must_use]
     pub fn position(&self) -> Option<Position> {

@@ -14,9 +14,9 @@ impl Parser<'_> {
             Token::Word(word @ (Keyword::All | Keyword::Any)) => word.text().to_string(),
             _ => return Err(ParseError::unexpected(&lexeme, &["ALL", "ANY"])),
         };
-        let mut destinations = vec![self.parse_string()?];
+        let mut destinations = vec![self.parse_destination()?];
         while self.accept_token(Token::Comma) {
-            destinations.push(self.parse_string()?);
+            destinations.push(self.parse_destination()?);
         }
         Ok(Statement::CreateSubscription(CreateSubscription {
             name,
@@ -25,6 +25,14 @@ impl Parser<'_> {
             mode,
             destinations,
         }))
+    }
+
+    /// A URL in the wrong quotes may contain a password, which the error must not show.
+    fn parse_destination(&mut self) -> Result<String> {
+        self.parse_string().map_err(|error| match &error {
+            ParseError::Unexpected { found, .. } if found.contains("://") => error.redacted(),
+            _ => error,
+        })
     }
 
     pub(super) fn parse_drop_subscription(&mut self) -> Result<Statement> {

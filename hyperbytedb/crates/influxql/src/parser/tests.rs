@@ -488,3 +488,16 @@ fn chains_are_balanced() {
     assert_eq!(parse_expr(&chain.to_string()), Ok(chain));
     assert_eq!(Expr::chain(BinaryOp::Or, Vec::new()), None);
 }
+
+#[test]
+fn syntax_errors_do_not_quote_a_misplaced_password() {
+    for text in [
+        "SET PASSWORD FOR u 'secret'",
+        "CREATE USER u 'secret'",
+        "CREATE USER u WITH 'secret'",
+        "CREATE SUBSCRIPTION s ON d.p DESTINATIONS ALL \"http://u:secret@host:1\"",
+    ] {
+        let error = crate::parse_query(text).unwrap_err().to_string();
+        assert!(error.starts_with("found [REDACTED], expected"), "{error}");
+    }
+}

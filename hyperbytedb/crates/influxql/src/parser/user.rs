@@ -8,8 +8,8 @@ impl Parser<'_> {
     /// `name WITH PASSWORD [HASH] 'text' [WITH ALL PRIVILEGES]`.
     pub(super) fn parse_create_user(&mut self) -> Result<Statement> {
         let name = self.parse_ident()?;
-        self.require(Keyword::With)?;
-        self.require(Keyword::Password)?;
+        self.require_before_password(Token::Word(Keyword::With))?;
+        self.require_before_password(Token::Word(Keyword::Password))?;
         let is_hash = self.accept_unreserved("HASH");
         let password = self.parse_password()?;
         let admin = self.accept(Keyword::With);
@@ -30,7 +30,7 @@ impl Parser<'_> {
         self.require(Keyword::Password)?;
         self.require(Keyword::For)?;
         let user = self.parse_ident()?;
-        self.require_token(Token::Operator(BinaryOp::Eq))?;
+        self.require_before_password(Token::Operator(BinaryOp::Eq))?;
         let password = self.parse_password()?;
         Ok(Statement::SetPassword { user, password })
     }
@@ -38,14 +38,15 @@ impl Parser<'_> {
     /// Parses a password. Errors do not quote the token found instead: it may be a password without quotes or with
     /// wrong ones, and errors are logged.
     fn parse_password(&mut self) -> Result<String> {
-        self.parse_string().map_err(|mut error| {
-            if let ParseError::Unexpected { found, .. } = &mut error
-                && found != "EOF"
-            {
-                *found = "[REDACTED]".to_string();
-            }
-            error
-        })
+        self.parse_string().map_err(ParseError::redacted)
+    }
+
+    /// Requires a token in front of a password. A string in its place is probably the password.
+    fn require_before_password(&mut self, token: Token) -> Result<()> {
+        let is_string = self.next_significant().token == Token::String;
+        self.put_back();
+        let required = self.require_token(token);
+        required.map_err(|error| if is_string { error.redacted() } else { error })
     }
 
     pub(super) fn parse_grant(&mut self) -> Result<Statement> {

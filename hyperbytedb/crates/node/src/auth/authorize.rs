@@ -1,6 +1,7 @@
 //! Decides whether a user may execute a request.
 
 use influxql::ast::{Query, Statement};
+use observability::secrets::redact_urls_in;
 
 use super::Identity;
 use super::privileges::{Need, needs as needs_of};
@@ -74,7 +75,7 @@ pub(super) fn authorize_statement(
         if !is_granted {
             return Err(Forbidden::Statement {
                 user: identity.name().unwrap_or_default().to_string(),
-                statement: statement.to_string(),
+                statement: redact_urls_in(&statement.to_string()),
                 right,
             });
         }
