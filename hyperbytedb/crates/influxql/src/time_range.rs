@@ -167,7 +167,7 @@ fn bound(op: BinaryOp, value: &Expr, env: Env) -> Result<TimeRange, ConditionErr
 }
 
 fn evaluate(value: &Expr, env: Env) -> Result<i64, ConditionError> {
-    let folded = match value {
+    let folded = match value.without_parentheses() {
         Expr::String(text) if looks_like_time(text) => {
             Value::Time(parse_time(text, env.zone).ok_or(ConditionError::InvalidTime)?)
         }
