@@ -6,20 +6,24 @@ use query::error::QueryError;
 use query::expression::value::Value;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, text};
-use storage::{Change, Engine, Subscription};
+use storage::{Change, Database, Engine, Subscription};
 use url::Url;
 
 use crate::feed::Changes;
 
+/// The maximum number of subscriptions of a database, whose record is written again for each new one.
+const SUBSCRIPTIONS_MAX: usize = 2_000;
+
 /// Stores a subscription.
 ///
 /// # Errors
-/// When a destination is not an `http`, `https` or `udp` address with a port, the database or policy does not exist, or
-/// the policy has a subscription of this name.
+/// When a destination is not an `http`, `https` or `udp` address with a port, the database or policy does not exist,
+/// the policy has a subscription of this name, or the database has too many.
 pub fn create(create: &CreateSubscription, changes: &Changes) -> Result<(), QueryError> {
     for destination in &create.destinations {
         check_destination(destination)?;
     }
+    changes.look(|schema| check_count(schema.databases.get(&create.database)))?;
     let subscription = Subscription {
         name: create.name.clone(),
         policy: create.retention_policy.clone(),
@@ -30,6 +34,19 @@ pub fn create(create: &CreateSubscription, changes: &Changes) -> Result<(), Quer
         database: create.database.clone(),
         subscription,
     })?)
+}
+
+fn check_count(database: Option<&Database>) -> Result<(), QueryError> {
+    match database {
+        Some(database) if database.subscriptions.len() >= SUBSCRIPTIONS_MAX => {
+            Err(QueryError::Invalid(format!(
+                "database {:?} has reached the limit of {SUBSCRIPTIONS_MAX} subscriptions: drop some, or give one several \
+             destinations",
+                database.name
+            )))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// InfluxDB requires an explicit port, even if it is the default one.
@@ -76,6 +93,29 @@ pub fn show(engine: &Engine) -> Vec<SeriesChunk> {
 #[cfg(test)]
 mod tests {
     use super::check_destination;
+
+    #[test]
+    fn subscription_beyond_the_limit_is_rejected() {
+        let check = |count| {
+            let subscription = Subscription {
+                name: "s".into(),
+                policy: "autogen".into(),
+                mode: "ALL".into(),
+                destinations: Vec::new(),
+            };
+            check_count(Some(&Database {
+                subscriptions: vec![subscription; count],
+                ..Database::default()
+            }))
+        };
+        assert!(check(SUBSCRIPTIONS_MAX - 1).is_ok());
+        assert!(
+            check(SUBSCRIPTIONS_MAX)
+                .unwrap_err()
+                .to_string()
+                .contains("limit of 2000")
+        );
+    }
 
     #[test]
     fn errors_show_no_credentials() {
