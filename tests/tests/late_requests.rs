@@ -7,7 +7,8 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use process_tests::client::encode;
-use process_tests::{Node, Reply, Sandbox};
+use process_tests::cluster::HEAL;
+use process_tests::{Client, Cluster, Node, Reply, Sandbox, wait};
 
 const SWAP: &str = "ALTER DATABASE mine RENAME TO spare; ALTER DATABASE secret RENAME TO mine";
 
@@ -199,4 +200,52 @@ fn drop_user_warns_of_the_continuous_queries_that_it_stops() {
         output.status.success() && messages.contains("hourly ON mine"),
         "{messages}"
     );
+}
+
+#[test]
+fn query_of_a_dropped_user_is_not_reported_as_created_again() {
+    let sandbox = sandbox();
+    let node = start(&sandbox);
+    let create =
+        "CREATE CONTINUOUS QUERY q ON mine BEGIN SELECT max(v) INTO o FROM m GROUP BY time(1h) END";
+    let send = |user| post(&node, user, &format!("/query?q={}", encode(create)), "").text();
+    assert!(!send("guest").contains("error"));
+    run(&node, "DROP USER guest");
+    assert!(send("root").contains("drop it first"));
+    run(&node, &format!("DROP CONTINUOUS QUERY q ON mine; {create}"));
+}
+
+#[test]
+fn dropped_admin_cannot_use_a_node_that_was_down_meanwhile() {
+    let mut cluster = Cluster::new(3);
+    cluster.set("auth", "enabled", "true");
+    cluster.set("cluster", "secret", "\"what-all-three-share\"");
+    for node in &mut cluster.nodes {
+        node.start();
+    }
+    let send = |client: &Client, user: &str, statement: &str| {
+        let target = format!("/query?u={user}&p=p&q={}", encode(statement));
+        client.send("POST", &target, &[], "").unwrap()
+    };
+    let until_done = |client: &Client, user: &str, statement: &str| {
+        wait::until(statement, HEAL, || {
+            (send(client, user, statement).status == 200).then_some(())
+        });
+    };
+    until_done(
+        cluster.client(0),
+        "root",
+        "CREATE USER root WITH PASSWORD 'p' WITH ALL PRIVILEGES",
+    );
+    until_done(
+        cluster.client(0),
+        "root",
+        "CREATE USER former WITH PASSWORD 'p' WITH ALL PRIVILEGES",
+    );
+    until_done(cluster.client(2), "former", "SHOW USERS");
+    cluster.nodes[2].kill();
+    until_done(cluster.client(0), "root", "DROP USER former");
+    cluster.nodes[2].start();
+    let refused = send(cluster.client(2), "former", "CREATE DATABASE back");
+    assert_eq!(refused.status, 401, "{}", refused.text());
 }

@@ -87,6 +87,10 @@ impl HttpGate {
     /// therefore asks the cluster whether there is one, because otherwise a stranger could create an admin for all
     /// nodes.
     async fn identify_user(&self, request: &Parts) -> Result<Identity, HttpError> {
+        if let Some(cluster) = self.cluster.as_ref().filter(|_| self.users.are_required()) {
+            // The user may have been dropped while this node was down.
+            cluster.wait_for_first_catch_up().await;
+        }
         let identity = self.users.identify(request).await?;
         let Some(cluster) = self
             .cluster

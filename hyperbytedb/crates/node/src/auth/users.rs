@@ -55,6 +55,12 @@ impl Users {
         }
     }
 
+    /// Returns true if authentication is on.
+    #[must_use]
+    pub fn are_required(&self) -> bool {
+        self.settings.enabled
+    }
+
     /// While the server is about to create the first admin, clients may not create one.
     pub fn expect_admin(&self, is_expected: bool) {
         self.expects_admin.store(is_expected, Ordering::Relaxed);

@@ -1,7 +1,7 @@
 //! Applies schema changes: directly on a standalone node, through Raft in a cluster.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use proto::v1::{self, ProposeRequest};
 use query::error::QueryError;
@@ -15,6 +15,8 @@ use super::error::FeedError;
 /// The time limit of a change. It exceeds the replicator's own limit (10 s), so that the client gets the replicator's
 /// error.
 const CALL_TIMEOUT: Duration = Duration::from_secs(12);
+/// How long a change waits for a leader before it is authorized.
+const ELECTION_WAIT: Duration = Duration::from_secs(8);
 /// The refusal of schema changes on a cluster member that runs standalone. The other nodes would not learn of them, and
 /// the schemas would diverge for good.
 const OF_CLUSTER: &str = "this node belongs to a cluster, which changes the schema of all its nodes \
@@ -94,6 +96,21 @@ impl Changes {
         match &self.cluster {
             Some(cluster) => block_on(cluster.catch_up()),
             None => Ok(()),
+        }
+    }
+
+    /// As [`Changes::catch_up`], but waits for an election as long as a change does.
+    ///
+    /// # Errors
+    /// When the cluster does not answer.
+    pub fn catch_up_for_change(&self) -> Result<(), FeedError> {
+        let deadline = Instant::now() + ELECTION_WAIT;
+        loop {
+            match self.catch_up() {
+                // Rounds keep a minimum distance, so this does not spin.
+                Err(FeedError::Unavailable(_)) if Instant::now() < deadline => {}
+                outcome => return outcome,
+            }
         }
     }
 

@@ -35,6 +35,7 @@ pub fn create(
     let database = create.database.clone();
     let create = changes.look(|schema| {
         check_count(schema, &database, &create.name)?;
+        check_owner_exists(schema, &database, &create.name, identity)?;
         let mut create = create.clone();
         complete_names(&mut create.select, &database, None, schema)?;
         check_policies(&mut create.select, schema)?;
@@ -68,6 +69,29 @@ pub fn create(
         only_first: true,
     };
     backfills::change(&database, &name, step, changes)
+}
+
+/// Creating the same query again succeeds and changes nothing, which would leave one of a dropped user failing.
+fn check_owner_exists(
+    schema: &Schema,
+    database: &str,
+    name: &str,
+    identity: &Identity,
+) -> Result<(), QueryError> {
+    let databases = schema.databases.get(database).into_iter();
+    let mut queries = databases.flat_map(|database| &database.continuous_queries);
+    let owner = queries
+        .find(|query| query.name == name)
+        .and_then(|query| query.owner.as_deref());
+    match owner {
+        // Without authentication, owners do not matter.
+        Some(owner) if identity.name().is_some() && schema.user(owner).is_err() => {
+            Err(QueryError::Invalid(format!(
+                "continuous query already exists, and fails because its creator {owner:?} was dropped: drop it first"
+            )))
+        }
+        _ => Ok(()),
+    }
 }
 
 fn check_count(schema: &Schema, database: &str, name: &str) -> Result<(), QueryError> {

@@ -240,6 +240,10 @@ impl<'a> Execution<'a> {
     /// once: as in InfluxDB, a request may drop its own user and create it anew.
     fn authorize(&mut self, id: usize, statement: &Statement) -> Result<(), QueryError> {
         let identity = &self.permit.identity;
+        if id == 0 {
+            self.service
+                .refresh_privileges(identity, &self.request.query.statements)?;
+        }
         if id == 0 || identity.name().is_some() && !identity.is_admin() {
             self.permit = self
                 .service

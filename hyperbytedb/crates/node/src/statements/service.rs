@@ -12,7 +12,7 @@ use query::context::QueryContext;
 use query::encode::Encode;
 use query::error::QueryError;
 use query::execute::execute_select;
-use query::kind::kind_of;
+use query::kind::{Executor, kind_of};
 use query::output::SeriesChunk;
 use query::scan::Reader;
 use query::scan_budget::ScanBudget;
@@ -243,9 +243,24 @@ impl QueryService {
         identity: &Identity,
         database: String,
     ) -> Result<(), QueryError> {
+        self.refresh_privileges(identity, std::slice::from_ref(statement))?;
         let permit = self.permit(identity, statement, &database)?;
         let context = self.context(database, None, Arc::default());
         self.apply(statement, &permit, &context).map(drop)
+    }
+
+    /// Catches up with the cluster before a user's statements change it. A node that is behind may answer reads by the
+    /// privileges that it knows, but a dropped user must not reach all other nodes through it.
+    pub(super) fn refresh_privileges(
+        &self,
+        identity: &Identity,
+        statements: &[Statement],
+    ) -> Result<(), QueryError> {
+        let is_change = |statement| kind_of(statement).executor == Executor::Change;
+        if identity.name().is_some() && statements.iter().any(is_change) {
+            self.changes.catch_up_for_change()?;
+        }
+        Ok(())
     }
 
     /// Authorizes a statement that is about to run.
