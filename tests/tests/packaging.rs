@@ -208,15 +208,15 @@ fn cluster(root: &Path) {
     std::fs::write(&file, &blocks[proxy].text).unwrap();
     let _killed = machines.run(2, "systemctl kill --signal=KILL hyperbytedb");
     // It is stopped together with the machines.
-    let asked = format!(
+    let script = format!(
         "export no_proxy=*; PATH=$PATH:/usr/sbin; haproxy -D -f {}; url=http://127.0.0.1:8086; \
          for time in 1 2 3 4 5 6; do \
          curl --silent --show-error --fail \"$url/write?db=demo\" --data-binary \"m v=1 $time\"; \
          curl --silent --show-error --fail \"$url/query?db=demo\" --data-urlencode 'q=SHOW DATABASES'; done",
         file.display()
     );
-    let told = machines.run_beside(&asked);
-    assert_eq!(told.matches("[\"demo\"]").count(), 6, "{told}");
+    let output = machines.run_beside(&script);
+    assert_eq!(output.matches("[\"demo\"]").count(), 6, "{output}");
     let backup = "install -d -o hyperbytedb /var/backups/hyperbytedb; \
                   sudo -u hyperbytedb hyperbytedb backup --to /var/backups/hyperbytedb";
     let _taken = machines.run(1, backup);

@@ -55,7 +55,7 @@ impl Schedule {
         if !self.looks_back() {
             return start;
         }
-        let from = self.earlier(self.end_of(start), self.span());
+        let from = self.earlier(self.interval_end(start), self.span());
         self.first_from(from).min(start)
     }
 
@@ -87,7 +87,8 @@ impl Schedule {
         if self.every().mean() >= self.interval.mean() {
             return ended;
         }
-        self.end_of(self.earlier(now, self.every())).max(ended)
+        self.interval_end(self.earlier(now, self.every()))
+            .max(ended)
     }
 
     /// The start of the interval that contains a time.
@@ -98,7 +99,7 @@ impl Schedule {
 
     /// The end (excluded) of the interval that contains a time.
     #[must_use]
-    pub fn end_of(&self, time: i64) -> i64 {
+    pub fn interval_end(&self, time: i64) -> i64 {
         self.window(time, self.interval).1
     }
 
@@ -112,7 +113,8 @@ impl Schedule {
     /// The start of the first interval whose result depends on no point before a time.
     #[must_use]
     pub fn first_complete_from(&self, time: i64) -> i64 {
-        (0..self.previous_intervals).fold(self.first_from(time), |start, _| self.end_of(start))
+        (0..self.previous_intervals)
+            .fold(self.first_from(time), |start, _| self.interval_end(start))
     }
 
     /// The start of the interval that begins about `count` intervals after another.
@@ -122,7 +124,7 @@ impl Schedule {
         // Half an interval more, since their lengths differ.
         let length = interval.saturating_mul(count).saturating_add(interval / 2);
         self.start_of(start.saturating_add(length))
-            .max(self.end_of(start))
+            .max(self.interval_end(start))
     }
 
     /// The start and the end of the period that contains a time, as `GROUP BY time(period, offset)` has them.

@@ -92,7 +92,7 @@ impl SourceTables {
     /// such a change it would skip or convert values that a statement for a single interval reads as they are.
     #[must_use]
     pub fn split_by_types(&self, schedule: &Schedule, times: Range<i64>) -> Vec<Range<i64>> {
-        if schedule.end_of(times.start) >= times.end || !self.has_mixed_types() {
+        if schedule.interval_end(times.start) >= times.end || !self.has_mixed_types() {
             return vec![times];
         }
         let (mut parts, mut types) = (Vec::new(), FieldTypes::new());
@@ -104,7 +104,9 @@ impl SourceTables {
                 .iter()
                 .map(|(_, duration)| shard_group(start, *duration).1);
             let next_group = group_ends.min().unwrap_or(i64::MAX).saturating_add(1);
-            let end = schedule.start_of(next_group).max(schedule.end_of(start));
+            let end = schedule
+                .start_of(next_group)
+                .max(schedule.interval_end(start));
             let found = self.field_types(start..end.min(times.end));
             let differs = |(key, found)| types.get(key).is_some_and(|before| before != found);
             if found.iter().any(differs) {

@@ -92,7 +92,7 @@ pub fn show(engine: &Engine) -> Vec<SeriesChunk> {
 
 #[cfg(test)]
 mod tests {
-    use super::check_destination;
+    use super::*;
 
     #[test]
     fn subscription_beyond_the_limit_is_rejected() {

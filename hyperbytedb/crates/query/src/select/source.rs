@@ -160,16 +160,16 @@ fn table_rows<'a>(
 /// The field to read from a table for a requested type. The values may still need a cast: floats, for example, are
 /// always read as floats.
 pub fn readable(table: &Table, name: &str, wanted: DataType) -> Option<FieldRef> {
-    let own = &table.info.field_type(name)?;
+    let stored = table.info.field_type(name)?;
     let numeric = |t| matches!(t, DataType::Float | DataType::Integer | DataType::Unsigned);
-    let own_type = column_type(*own);
+    let stored_type = column_type(stored);
     let field_type = match wanted {
-        DataType::AnyField => *own,
-        _ if own_type == wanted => *own,
-        DataType::Integer | DataType::Unsigned if own_type == DataType::Float => *own,
-        DataType::Float if numeric(own_type) => FieldType::Float,
-        DataType::Integer if numeric(own_type) => FieldType::Integer,
-        DataType::Unsigned if numeric(own_type) => FieldType::Unsigned,
+        DataType::AnyField => stored,
+        _ if stored_type == wanted => stored,
+        DataType::Integer | DataType::Unsigned if stored_type == DataType::Float => stored,
+        DataType::Float if numeric(stored_type) => FieldType::Float,
+        DataType::Integer if numeric(stored_type) => FieldType::Integer,
+        DataType::Unsigned if numeric(stored_type) => FieldType::Unsigned,
         DataType::String if table.info.has_also(name, wanted) => FieldType::String,
         DataType::Boolean if table.info.has_also(name, wanted) => FieldType::Boolean,
         _ => return None,

@@ -57,7 +57,7 @@ pub fn without_results(
             continue;
         }
         let middle = schedule.start_of(times.start.midpoint(times.end));
-        let middle = middle.max(schedule.end_of(times.start));
+        let middle = middle.max(schedule.interval_end(times.start));
         if middle < times.end {
             open.extend([middle..times.end, times.start..middle]);
         }

@@ -1,0 +1,259 @@
+//! Backfills under changed types, policies and privileges, and many of them at once.
+
+use super::*;
+
+/// The source has weekly shard groups, and `START` is a Monday.
+#[test]
+fn intervals_with_another_field_type_are_computed_in_that_type() {
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    let weeks = ["1.5", "\"text\"", "9007199254740993i", "true", "2.5"];
+    let lines = (0..35).map(|day| format!("m v={} {}", weeks[day as usize / 7], START + day * DAY));
+    client.write("d", &lines.collect::<Vec<_>>().join("\n"));
+    for (name, resample, function, state) in [
+        ("joined", "", "last", "finished"),
+        ("seldom", "RESAMPLE EVERY 10d", "first", "finished"),
+        ("sums", "", "sum", "incomplete"),
+    ] {
+        let fill = if resample.is_empty() {
+            "none"
+        } else {
+            "previous"
+        };
+        client.run(&format!(
+            "CREATE CONTINUOUS QUERY {name} ON d {resample} BACKFILL WHERE time < {} BEGIN SELECT {function}(v) AS v INTO {name} FROM m GROUP BY time(1d) fill({fill}) END",
+            START + 35 * DAY
+        ));
+        let backfill = wait_for(client, name, state);
+        assert_eq!(
+            backfill["error"].is_null(),
+            state == "finished",
+            "{backfill}"
+        );
+        for day in 0..35 {
+            let select = |from: &str| {
+                client.rows(
+                    "d",
+                    &format!("SELECT v FROM {from} WHERE time = {}", START + day * DAY),
+                )
+            };
+            // Text and booleans have no sum.
+            let expected = if function == "sum" && day / 7 % 2 == 1 {
+                Vec::new()
+            } else {
+                select("m")
+            };
+            assert_eq!(select(name), expected, "{name}, day {day}");
+        }
+    }
+}
+
+#[test]
+fn results_from_before_a_longer_policy_are_not_replaced_by_partial_ones() {
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d; CREATE RETENTION POLICY raw ON d DURATION INF REPLICATION 1 SHARD DURATION 1d DEFAULT");
+    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
+    let today = now.expect("a time after 1970").as_secs() as i64 * SECOND / DAY * DAY;
+    let lines = (48..240).map(|hours| format!("m v=1 {}", today - hours * HOUR));
+    client.write("d", &lines.collect::<Vec<_>>().join("\n"));
+    // Files expire by days, so the offset leaves a part of an interval.
+    let grouping = "GROUP BY time(1d, 7h) fill(none)";
+    client.run(&format!(
+        "CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN SELECT sum(v) INTO d.autogen.o FROM m {grouping} END"
+    ));
+    wait_for(client, "q", "finished");
+    let results = |client: &Client| client.rows("d", "SELECT sum FROM autogen.o");
+    let complete = results(client);
+    node.stop();
+    let node = sandbox.start();
+    let files = sandbox.data_files(".parquet").len();
+    node.client()
+        .run("ALTER RETENTION POLICY raw ON d DURATION 5d");
+    wait::until("files expire", LIMIT, || {
+        (sandbox.data_files(".parquet").len() < files).then_some(())
+    });
+    node.client()
+        .run("ALTER RETENTION POLICY raw ON d DURATION INF");
+    node.kill();
+
+    let node = sandbox.start();
+    let client = node.client();
+    let partial = client.rows("d", &format!("SELECT sum(v) FROM m {grouping}"));
+    assert!(!complete.contains(&partial[0]), "{partial:?}");
+    client.run("BACKFILL CONTINUOUS QUERY q ON d");
+    let backfill = wait::until("it ends", LIMIT, || {
+        Some(told(client, "q")).filter(|backfill| backfill["percent"] == 100)
+    });
+    assert_eq!(results(client), complete);
+    assert_eq!(backfill["state"], "incomplete");
+    assert!(
+        backfill["error"].to_string().contains("delete them first"),
+        "{backfill}"
+    );
+    // Intervals without a result are computed from the points that there are.
+    let _deleted = client.query("d", "DELETE FROM o");
+    client.run("BACKFILL CONTINUOUS QUERY q ON d");
+    wait_for(client, "q", "finished");
+    assert_eq!(results(client), partial);
+}
+
+/// The response to statements of a user whose password is `x`.
+fn run_as(client: &Client, user: &str, statements: &str) -> String {
+    let target = format!("/query?db=d&u={user}&p=x&q={}", encode(statements));
+    client
+        .send("POST", &target, &[], ())
+        .expect("a reply")
+        .text()
+}
+
+#[test]
+fn backfills_need_the_privileges_of_their_query() {
+    let sandbox = sandbox().with("auth", "enabled", "true");
+    let node = sandbox.start();
+    let client = node.client();
+    let succeeds = |user: &str, statements: &str| {
+        let response = run_as(client, user, statements);
+        assert!(!response.contains("\"error\":"), "{statements}: {response}");
+    };
+    succeeds(
+        "root",
+        "CREATE USER root WITH PASSWORD 'x' WITH ALL PRIVILEGES",
+    );
+    succeeds(
+        "root",
+        "CREATE DATABASE d; CREATE DATABASE payroll; CREATE DATABASE PAYROLL; CREATE USER guest WITH PASSWORD 'x'",
+    );
+    succeeds(
+        "root",
+        "GRANT ALL ON d TO guest; GRANT ALL ON PAYROLL TO guest",
+    );
+    let create = |name: &str, clause: &str, (into, from): (&str, &str)| {
+        format!(
+            "CREATE CONTINUOUS QUERY {name} ON d {clause} BEGIN SELECT max(v) INTO {into}..o FROM (SELECT v FROM {from}..m) GROUP BY time(1d) END"
+        )
+    };
+    for (name, databases, needed) in [
+        ("reads", ("d", "payroll"), "READ"),
+        ("writes", ("payroll", "d"), "WRITE"),
+    ] {
+        succeeds("root", &create(name, "", databases));
+        let other = if needed == "READ" { "WRITE" } else { "READ" };
+        succeeds("root", &format!("GRANT {other} ON payroll TO guest"));
+        let backfill = format!("BACKFILL CONTINUOUS QUERY {name} ON d");
+        // Texts that differ in case count as the same query.
+        let again = create(name, "BACKFILL", databases).replace("payroll", "PAYROLL");
+        for statement in [&backfill, &format!("KILL BACKFILL {name} ON d"), &again] {
+            let response = run_as(client, "guest", statement);
+            assert!(
+                response.contains("not authorized") && !response.contains("payroll"),
+                "{statement}: {response}"
+            );
+        }
+        assert!(!run_as(client, "root", "SHOW BACKFILLS").contains(name));
+        succeeds("root", "GRANT ALL ON payroll TO guest");
+        succeeds("guest", &backfill);
+    }
+}
+
+#[test]
+fn a_backfill_that_cannot_run_fails_and_blocks_nothing() {
+    let sandbox = sandbox().with("auth", "enabled", "true");
+    let node = sandbox.start();
+    let client = node.client();
+    let root = |statements: &str| run_as(client, "root", statements);
+    root("CREATE USER root WITH PASSWORD 'x' WITH ALL PRIVILEGES");
+    root("CREATE DATABASE d; CREATE RETENTION POLICY gone ON d DURATION INF REPLICATION 1");
+    root("CREATE USER guest WITH PASSWORD 'x'; GRANT ALL ON d TO guest");
+    let written = client.send("POST", "/write?db=d&u=root&p=x", &[], minutes(3).as_str());
+    assert_eq!(written.expect("a reply").status, 204);
+    let create = |name: &str, into: &str, from: &str| {
+        format!(
+            "CREATE CONTINUOUS QUERY {name} ON d BEGIN SELECT max(v) AS v INTO {into} FROM {from} GROUP BY time(1h) END"
+        )
+    };
+    run_as(client, "guest", &create("revoked", "a", "m"));
+    root(&create("homeless", "gone.b", "m"));
+    root(&create("reader", "c", "a, m"));
+    root("GRANT READ ON d TO guest; DROP RETENTION POLICY gone ON d");
+    let refused = run_as(client, "guest", &create("new", "a", "m"));
+    assert!(refused.contains("requires WRITE on d"), "{refused}");
+    for name in ["revoked", "homeless", "reader"] {
+        root(&format!("BACKFILL CONTINUOUS QUERY {name} ON d"));
+    }
+    let states = [
+        "\"revoked\",\"failed\"",
+        "\"homeless\",\"failed\"",
+        "\"reader\",\"finished\"",
+    ];
+    wait::until("all have ended", Duration::from_secs(30), || {
+        let backfills = root("SHOW BACKFILLS");
+        states
+            .iter()
+            .all(|state| backfills.contains(state))
+            .then_some(())
+    });
+    let renamed = root("ALTER DATABASE d RENAME TO e");
+    assert!(!renamed.contains("error"), "{renamed}");
+}
+
+#[test]
+fn parentheses_and_an_offset_of_now_take_effect_in_all_steps() {
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    let lines =
+        (0..600).map(|minute| format!("m,host={} v=1 {}", minute % 2, START + minute * MINUTE));
+    client.write("d", &lines.collect::<Vec<_>>().join("\n"));
+    client.run("CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN SELECT count(v) INTO o FROM m GROUP BY time(1h, now()), (host) END");
+    wait_for(client, "q", "finished");
+    let rows = client.rows("d", "SELECT count FROM o WHERE host = '1'");
+    let offsets: Vec<_> = rows
+        .iter()
+        .map(|row| row[0].as_i64().map(|time| time % HOUR))
+        .collect();
+    assert!(
+        offsets.windows(2).all(|pair| pair[0] == pair[1]),
+        "{rows:?}"
+    );
+    assert_eq!(
+        rows.iter().filter_map(|row| row[1].as_i64()).sum::<i64>(),
+        300
+    );
+}
+
+#[test]
+fn concurrent_backfills_do_not_rewrite_the_other_queries() {
+    const QUERIES: usize = 20;
+    const TEXT_BYTES: usize = 4_000;
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    client.write("d", &minutes(3));
+    let padding = "x".repeat(TEXT_BYTES);
+    for number in 0..QUERIES {
+        client.run(&format!(
+            "CREATE CONTINUOUS QUERY q{number} ON d BEGIN SELECT max(v) INTO o FROM m WHERE host != '{padding}' GROUP BY time(1d) END"
+        ));
+    }
+    let bytes_written = || {
+        let io = std::fs::read_to_string(format!("/proc/{}/io", node.pid())).expect("its counters");
+        let bytes = io
+            .lines()
+            .find_map(|line| line.strip_prefix("wchar: ")?.parse::<usize>().ok());
+        bytes.expect("wchar")
+    };
+    let before = bytes_written();
+    let backfills = (0..QUERIES).map(|number| format!("BACKFILL CONTINUOUS QUERY q{number} ON d"));
+    client.run(&backfills.collect::<Vec<_>>().join("; "));
+    for number in 0..QUERIES {
+        wait_for(client, &format!("q{number}"), "finished");
+    }
+    let written = bytes_written() - before;
+    assert!(written < QUERIES * QUERIES * TEXT_BYTES, "{written} bytes");
+}
