@@ -288,8 +288,26 @@ fn model(operations: &[Operation]) -> BTreeMap<Key, Value> {
             What::RecreatePolicy => seen.retain(|(policy, ..), _| *policy != 1),
         }
     }
-    let values = seen.into_iter();
-    values.map(|(key, (_, value))| (key, value)).collect()
+    let is_overwritten = |key: &Key, version: Version| {
+        let other = seen.get(&with_other_type(key));
+        other.is_some_and(|(later, _)| *later > version)
+    };
+    let latest = seen
+        .iter()
+        .filter(|(key, (version, _))| !is_overwritten(key, *version));
+    latest
+        .map(|(key, (_, value))| (key.clone(), value.clone()))
+        .collect()
+}
+
+/// The key of the same field and point in the other type.
+fn with_other_type(key: &Key) -> Key {
+    let mut other = key.clone();
+    other.4 = match key.4.strip_suffix(":float") {
+        Some(name) => format!("{name}:integer"),
+        None => key.4.replace(":integer", ":float"),
+    };
+    other
 }
 
 fn tags_of(point: &WrittenPoint) -> TagSet {
