@@ -58,7 +58,7 @@ def summary(t):
         ("new series/s", *t.cells("cardinality", "new series/s")[2:]),
         ("a panel of one host and hour, ms", t.cell("clients", "hyperbytedb", 1), t.cell("clients", "InfluxDB", 1)),
         ("means of all fields by hour and host, ms", *t.cells("compare", "double-groupby-all", under="in files")[2:]),
-        ("18 queries of dashboards, geometric mean", f"{times(mean)} as fast", ""),
+        ("queries of dashboards, geometric mean", f"{times(mean)} as fast", ""),
         ("bytes on disk for a value, integers", *t.cells("compare", "data files, bytes per value")[2:]),
         ("bytes on disk for a value, random floats", t.cell("floats", "hyperbytedb", 2), t.cell("floats", "InfluxDB", 2)),
     ]
