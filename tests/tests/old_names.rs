@@ -259,17 +259,29 @@ fn overwritten_value_of_another_type_stays_hidden_after_the_catalog_is_lost() {
 
 #[test]
 fn restarted_node_learns_of_a_rename_before_it_accepts_writes() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = Cluster::new(3);
+    // An election must end well within the time that a restarted node waits for the schema.
+    cluster.set("cluster", "raft_heartbeat_interval_ms", "100");
+    cluster.set("cluster", "raft_election_timeout_ms", "500");
+    let mut cluster = cluster.started();
     cluster.create_database("d");
     cluster.client(0).write("d", "m v=1 1");
+    cluster.wait_alike("d", "SELECT v FROM m", |result| {
+        result.to_string().contains("values")
+    });
     cluster.nodes[2].kill();
     // Until there is a leader again, a change may be made although its answer is an error.
     cluster.change(0, "", "CREATE DATABASE d");
     cluster
         .client(0)
         .run("ALTER MEASUREMENT m ON d RENAME TO n");
+    // Without a leader, the node is ready for writes before it can learn of the rename.
+    let leader = cluster.leader();
+    cluster.nodes[leader].kill();
     cluster.nodes[2].start();
     cluster.client(2).write("d", "n v=2 2");
+    // A point in the wrong measurement shows only once the node has applied the rename.
+    cluster.change(2, "", "CREATE DATABASE later");
     assert_eq!(
         values(cluster.client(2), "d", "SELECT v FROM n WHERE time = 2"),
         json!([2])
