@@ -15,6 +15,8 @@ use crate::common::{
 
 const DAY: i64 = 86_400_000_000_000;
 const DAYS: i64 = 6;
+/// The time at which `open` sets the clock.
+const WRITTEN_SECS: u64 = 1_700_000_000;
 
 /// A node with one file per day, as `kill -9` leaves it, with an earlier copy of its catalog, and its points.
 struct Killed {
@@ -206,7 +208,10 @@ fn a_file_that_no_record_names_is_kept_and_found_again() {
     fs::remove_dir_all(&meta).unwrap();
     copy(killed.before.path(), &meta);
     fs::remove_dir_all(directory.join("wal")).unwrap();
-    let engine = Engine::open(EngineConfig::in_directory(directory)).unwrap();
+    // The real clock is years ahead of the data and would be suspect, which suspends expiry.
+    let clocks = Clocks::new(WRITTEN_SECS as i64 * 1_000_000_000);
+    let config = EngineConfig::in_directory(directory);
+    let engine = Engine::open_with(config, clocks.environment()).unwrap();
     let kept = files_below(&directory.join("data"));
     let kept = kept
         .iter()
@@ -224,16 +229,15 @@ fn a_file_that_no_record_names_is_kept_and_found_again() {
 
 /// Runs in a copy of the directory.
 fn they_go_after_three_days(directory: &Path) {
-    const WRITTEN: u64 = 1_700_000_000;
     let place = tempfile::tempdir().unwrap();
     copy(directory, place.path());
     for file in files_below(&place.path().join("data")) {
         let file = fs::File::options().write(true).open(file).unwrap();
-        let written = SystemTime::UNIX_EPOCH + Duration::from_secs(WRITTEN);
+        let written = SystemTime::UNIX_EPOCH + Duration::from_secs(WRITTEN_SECS);
         file.set_modified(written).unwrap();
     }
     for (days, are_kept) in [(2, true), (4, false)] {
-        let now = Duration::from_secs(WRITTEN + days * 86_400);
+        let now = Duration::from_secs(WRITTEN_SECS + days * 86_400);
         let clocks = Clocks::new(now.as_nanos() as i64);
         let config = EngineConfig::in_directory(place.path());
         let engine = Engine::open_with(config, clocks.environment()).unwrap();
