@@ -1,7 +1,8 @@
 //! Authentication and authorization.
 //!
 //! [`Users`] identifies the user by the credentials of a request, [`privileges`] determines the privileges that a
-//! statement requires, and [`authorize`] compares the two. A [`Permit`] repeats that when the statement runs. No other code makes access decisions.
+//! statement requires, and [`authorize`] compares the two. A [`Permit`] repeats that when the statement runs. No
+//! other code makes access decisions.
 
 mod authorize;
 mod credentials;

@@ -321,7 +321,7 @@ impl FileReader<'_> {
             let leaves = others.iter().map(|(_, leaf)| *leaf).collect();
             let batches = self.batches(leaves, &rows)?;
             for (index, same) in others.chunk_by(|a, b| a.1 == b.1).enumerate() {
-                let array = column_of(self.path, &batches, index)?;
+                let array = concat_column(self.path, &batches, index)?;
                 for (at, _) in same {
                     arrays[*at].clone_from(&array);
                 }
@@ -374,7 +374,7 @@ fn selected(rows: &[Range<u64>]) -> RowSelection {
     RowSelection::from(selectors)
 }
 
-fn column_of(path: &Path, batches: &[RecordBatch], index: usize) -> Result<Option<ArrayRef>> {
+fn concat_column(path: &Path, batches: &[RecordBatch], index: usize) -> Result<Option<ArrayRef>> {
     let parts: Vec<&dyn Array> = batches
         .iter()
         .filter_map(|batch| batch.columns().get(index))
