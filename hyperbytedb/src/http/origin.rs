@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hyper::header::ORIGIN;
 use hyper::{Method, Request};
-use storage::Engine;
+use storage::{Engine, Schema};
 
 use super::Answer;
 use super::body::AnswerBody;
@@ -29,12 +29,6 @@ impl HttpOriginGuard {
             relies_on_credentials: config.auth.enabled && config.server.allowed_origins.is_empty(),
         }
     }
-
-    /// Until there is an admin, anybody can create one.
-    fn has_admin(&self) -> bool {
-        let engine = &self.engine;
-        engine.with_schema(|schema| schema.users.iter().any(|user| user.admin))
-    }
 }
 
 /// Any page may link to the console, whose page holds no data.
@@ -47,7 +41,9 @@ fn opens_console<B>(request: &Request<B>) -> bool {
 
 impl OriginGuard<AnswerBody> for HttpOriginGuard {
     fn is_exempt<In>(&self, request: &Request<In>) -> bool {
-        opens_console(request) || (self.relies_on_credentials && self.has_admin())
+        // Until there is an admin, anybody can create one.
+        opens_console(request)
+            || (self.relies_on_credentials && self.engine.with_schema(Schema::has_admin))
     }
 
     /// The response has no CORS headers, so the page cannot even learn which server this is.

@@ -46,7 +46,7 @@ impl Permit {
         let identity = identity.refreshed(schema);
         let person = match &identity {
             Identity::Person(person) if !person.admin => person,
-            Identity::Nobody if schema.users.iter().any(|user| user.admin) => {
+            Identity::Nobody if schema.has_admin() => {
                 return Err(Forbidden::AdminCreated);
             }
             _ => return Ok(Self::unpinned(identity)),

@@ -75,9 +75,7 @@ impl Users {
         if !self.settings.enabled {
             return Ok(Identity::Server);
         }
-        let has_admin = self
-            .engine
-            .with_schema(|schema| schema.users.iter().any(|user| user.admin));
+        let has_admin = self.engine.with_schema(|schema| schema.has_admin());
         if !has_admin {
             if self.expects_admin.load(Ordering::Relaxed) {
                 let reason = "the first one is being made".to_string();

@@ -189,6 +189,12 @@ impl Schema {
             .ok_or(StorageError::UserNotFound)
     }
 
+    /// Returns true if any user is an admin.
+    #[must_use]
+    pub fn has_admin(&self) -> bool {
+        self.users.iter().any(|user| user.admin)
+    }
+
     /// Returns true if there is a continuous query with that name.
     #[must_use]
     pub fn has_continuous_query(&self, database: &str, name: &str) -> bool {
