@@ -4,7 +4,7 @@ use std::fs;
 
 use divan::Bencher;
 use divan::counter::{BytesCount, ItemsCount};
-use influxdb_files::{FieldType, Shard, Source, Values, open};
+use influxdb_files::{FieldType, Options, Shard, Source, Values, open};
 use prost::Message;
 use tempfile::TempDir;
 
@@ -81,7 +81,7 @@ fn shard(directory: &TempDir, kind: Kind) -> Shard {
     };
     let schema = protobuf::Data {
         databases: vec![database],
-        users: Vec::new(),
+        ..Default::default()
     };
     fs::write(path("meta/meta.db"), schema.encode_to_vec()).expect("a schema");
 
@@ -102,7 +102,7 @@ fn shard(directory: &TempDir, kind: Kind) -> Shard {
     }
     let file = shards.join("000000001-000000001.tsm");
     fs::write(file, encode::tsm(&blocks)).expect("a TSM file");
-    let source = Source::find(directory.path()).expect("an InfluxDB");
+    let source = Source::find(directory.path(), &Options::default()).expect("an InfluxDB");
     let mut shards = open(&source).expect("a history").shards;
     shards.pop().expect("a shard")
 }

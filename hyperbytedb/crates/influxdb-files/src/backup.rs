@@ -45,6 +45,8 @@ pub(crate) fn open(path: &Path, scratch: &Path) -> Result<History, Error> {
         schema,
         shards,
         unread,
+        taken_at: Some(0),
+        warnings: Vec::new(),
     })
 }
 

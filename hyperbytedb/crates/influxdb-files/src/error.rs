@@ -22,6 +22,8 @@ pub enum Error {
         "{} has changed while it was read: stop InfluxDB, or read what `influxd backup -portable` writes", path.display()
     )]
     Changing { path: PathBuf },
+    #[error("meta.db lists shard {id}, but {} is missing: either it was never written to, or its files are lost", path.display())]
+    ShardMissing { id: u64, path: PathBuf },
     #[error("{} is damaged ({reason}): put a copy from a backup in its place", path.display())]
     Schema { path: PathBuf, reason: String },
     #[error(

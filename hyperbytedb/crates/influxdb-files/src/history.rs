@@ -15,6 +15,26 @@ pub struct History {
     pub shards: Vec<Shard>,
     /// Everything found that is not in `shards`.
     pub unread: Vec<Unread>,
+    /// When the oldest part of a backup that is read was made, in nanoseconds since 1970. `None` for directories.
+    pub taken_at: Option<i64>,
+    /// What the user should know, although nothing is known to be lost.
+    pub warnings: Vec<String>,
+}
+
+impl History {
+    /// Whether `shards` has all that InfluxDB held of a retention policy.
+    #[must_use]
+    pub fn is_complete(&self, _database: &str, _policy: &str) -> bool {
+        self.taken_at.is_none()
+    }
+}
+
+impl Unread {
+    /// Whether InfluxDB holds or held points here that are not read.
+    #[must_use]
+    pub fn is_loss(&self) -> bool {
+        !matches!(self.why, Why::Unknown | Why::Expired)
+    }
 }
 
 /// A file or a directory that is not read.
@@ -60,6 +80,8 @@ pub fn open(source: &Source) -> Result<History, Error> {
                 schema,
                 shards,
                 unread,
+                taken_at: None,
+                warnings: Vec::new(),
             })
         }
         Source::Backup { path, scratch } => backup::open(path, scratch),

@@ -3,7 +3,8 @@
 //!
 //! ```no_run
 //! # fn main() -> Result<(), influxdb_files::Error> {
-//! let source = influxdb_files::Source::find("/var/lib/influxdb".as_ref())?;
+//! let options = influxdb_files::Options::default();
+//! let source = influxdb_files::Source::find("/var/lib/influxdb".as_ref(), &options)?;
 //! let history = influxdb_files::open(&source)?;
 //! for shard in &history.shards {
 //!     for piece in shard.read()? {
@@ -52,5 +53,5 @@ pub use schema::{
     ContinuousQuery, Database, Privilege, RetentionPolicy, Schema, Subscription, User,
 };
 pub use shard::{Pieces, Shard};
-pub use source::Source;
+pub use source::{Options, Source};
 pub use values::{FieldType, Strings, Values};

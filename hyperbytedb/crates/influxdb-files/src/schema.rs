@@ -9,6 +9,10 @@ use prost::{DecodeError, Message};
 pub struct Schema {
     pub databases: Vec<Database>,
     pub users: Vec<User>,
+    /// Grows with each change of `meta.db`.
+    pub index: u64,
+    /// A random number that InfluxDB chose when it created `meta.db`.
+    pub cluster_id: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -109,6 +113,8 @@ pub(crate) fn read(bytes: &[u8]) -> Result<MetaDb, DecodeError> {
     let schema = Schema {
         databases: data.databases.into_iter().map(Database::from).collect(),
         users: data.users.into_iter().map(User::from).collect(),
+        index: data.index,
+        cluster_id: data.cluster_id,
     };
     Ok((schema, shards))
 }
@@ -216,6 +222,7 @@ mod tests {
         let data = protobuf::Data {
             databases: vec![database],
             users: vec![user],
+            ..Default::default()
         };
         let (schema, shards) = read(&data.encode_to_vec()).expect("a schema");
         let policy = &schema.databases[0].policies[0];

@@ -6,6 +6,17 @@ use std::path::{Path, PathBuf};
 
 use crate::{Error, backup};
 
+/// What the user says about a source besides its path.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Options {
+    /// The WAL directory, where it is not the one that influxdb.conf names or the one beside `meta`.
+    pub wal_dir: Option<PathBuf>,
+    /// The influxdb.conf of the server.
+    pub config: Option<PathBuf>,
+    /// Where shards of a backup are unpacked. The default is the system's temporary directory.
+    pub scratch: Option<PathBuf>,
+}
+
 /// Where an InfluxDB keeps its files, or where a backup is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Source {
@@ -22,14 +33,14 @@ pub enum Source {
 
 impl Source {
     /// Recognizes what is at a path: a backup, or the directory with `meta`, `data` and `wal` in it, or one of these
-    /// three. The scratch directory is that of the system.
+    /// three.
     ///
     /// # Errors
     /// When nothing of an InfluxDB 1.x is there, or it cannot be read.
-    pub fn find(path: &Path) -> Result<Self, Error> {
+    pub fn find(path: &Path, options: &Options) -> Result<Self, Error> {
         let path = fs::canonicalize(path).map_err(Error::read(path))?;
         if backup::is_backup(&path)? {
-            let scratch = std::env::temp_dir();
+            let scratch = options.scratch.clone().unwrap_or_else(std::env::temp_dir);
             return Ok(Self::Backup { path, scratch });
         }
         for root in path.ancestors().take(2) {
@@ -37,7 +48,7 @@ impl Source {
                 return Ok(Self::Directories {
                     meta: root.join("meta"),
                     data: root.join("data"),
-                    wal: root.join("wal"),
+                    wal: options.wal_dir.clone().unwrap_or_else(|| root.join("wal")),
                 });
             }
         }

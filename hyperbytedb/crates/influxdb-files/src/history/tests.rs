@@ -8,7 +8,7 @@ use crate::encode;
 use crate::schema::protobuf::{
     Data, DatabaseInfo, PortableData, RetentionPolicyInfo, ShardGroupInfo, ShardInfo,
 };
-use crate::{Rows, Values};
+use crate::{Options, Rows, Values};
 
 const TSM: &str = "000000001-000000001.tsm";
 
@@ -32,7 +32,7 @@ fn meta_db() -> Vec<u8> {
     };
     let data = Data {
         databases: vec![database],
-        users: Vec::new(),
+        ..Default::default()
     };
     data.encode_to_vec()
 }
@@ -72,7 +72,7 @@ fn directory(files: &[(&str, &[u8])]) -> TempDir {
 }
 
 fn open_at(path: &Path) -> History {
-    open(&Source::find(path).expect("an InfluxDB")).expect("a history")
+    open(&Source::find(path, &Options::default()).expect("an InfluxDB")).expect("a history")
 }
 
 /// The values of each shard, and what was not read.
@@ -135,7 +135,7 @@ fn directories_are_found_from_above_and_from_within() {
 #[test]
 fn a_missing_log_is_no_empty_log() {
     let directory = directory(&[("meta/meta.db", &meta_db()), ("data/my.db/file", b"")]);
-    let source = Source::find(directory.path()).expect("an InfluxDB");
+    let source = Source::find(directory.path(), &Options::default()).expect("an InfluxDB");
     let error = open(&source).expect_err("a missing directory");
     assert!(
         matches!(&error, Error::Missing { path } if path.ends_with("wal")),
@@ -146,7 +146,7 @@ fn a_missing_log_is_no_empty_log() {
 #[test]
 fn other_directories_are_refused() {
     let directory = directory(&[("meta/meta.dbx", b""), ("metadata.00", b"")]);
-    let error = Source::find(directory.path()).expect_err("no InfluxDB");
+    let error = Source::find(directory.path(), &Options::default()).expect_err("no InfluxDB");
     assert!(matches!(error, Error::NotInfluxDb { .. }), "{error}");
 }
 

@@ -4,6 +4,10 @@ use prost::Message;
 
 #[derive(Clone, PartialEq, Message)]
 pub struct Data {
+    #[prost(uint64, required, tag = "2")]
+    pub index: u64,
+    #[prost(uint64, required, tag = "3")]
+    pub cluster_id: u64,
     #[prost(message, repeated, tag = "5")]
     pub databases: Vec<DatabaseInfo>,
     #[prost(message, repeated, tag = "6")]

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 
-use influxdb_files::{Reason, Rows, Source, Values, open};
+use influxdb_files::{Options, Reason, Rows, Source, Values, open};
 use serde_json::Value;
 
 use server::Server;
@@ -153,7 +153,8 @@ fn answered(server: &Server) -> Content {
 
 /// All that is read from files, and how many names and strings were not UTF-8.
 fn read(path: &Path) -> (Content, usize) {
-    let history = open(&Source::find(path).expect("an InfluxDB")).expect("a history");
+    let history =
+        open(&Source::find(path, &Options::default()).expect("an InfluxDB")).expect("a history");
     let (mut content, mut replaced) = (Content::new(), 0);
     for shard in &history.shards {
         for piece in shard.read().expect("a shard") {
