@@ -157,6 +157,7 @@ fn read_schema(session: &mut Session) -> Result<Schema, ConnectionError> {
     Ok(Schema {
         databases,
         users: users.collect(),
+        ..Schema::default()
     })
 }
 

@@ -99,12 +99,11 @@ impl Old {
             )
             .into());
         }
-        let mut source = influxdb_files::Source::find(path)?;
-        if let influxdb_files::Source::Backup { scratch, .. } = &mut source
-            && let Some(own) = &self.scratch
-        {
-            scratch.clone_from(own);
-        }
+        let options = influxdb_files::Options {
+            scratch: self.scratch.clone(),
+            ..Default::default()
+        };
+        let source = influxdb_files::Source::find(path, &options)?;
         Ok(Source::Files(influxdb_files::open(&source)?))
     }
 }
