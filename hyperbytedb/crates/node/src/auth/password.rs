@@ -40,6 +40,16 @@ pub fn is_bcrypt(hash: &str) -> bool {
     hash.starts_with("$2")
 }
 
+/// bcrypt reads this many bytes of a password.
+const BCRYPT_BYTES: usize = 72;
+
+/// Returns true if a password that matches a bcrypt hash must be the one that was hashed. bcrypt appends a NUL byte and
+/// then repeats or truncates the result to 72 bytes, so a longer password matches with any ending or none, and `a\0a`
+/// matches the hash of `a`.
+fn is_unambiguous_in_bcrypt(password: &str) -> bool {
+    password.len() < BCRYPT_BYTES && !password.contains('\0')
+}
+
 /// Returns true if passwords can be compared with `hash`.
 #[must_use]
 pub fn is_hash(hash: &str) -> bool {
@@ -138,8 +148,14 @@ impl Passwords {
 
     /// Returns true to the first of all who would replace the hash that a successful check has used. A new hash costs as
     /// much as a check, and may be refused.
+    ///
+    /// Only bcrypt hashes are replaced, and only if the check has proved all of `password`. A hash of a mistyped one would
+    /// lock the user out.
     #[must_use]
-    pub fn begins_replacement(&self, user: &str, hash: &str) -> bool {
+    pub fn begins_replacement(&self, user: &str, password: &str, hash: &str) -> bool {
+        if !is_bcrypt(hash) || !is_unambiguous_in_bcrypt(password) {
+            return false;
+        }
         let mut right = self.right.lock();
         let known = right.get_mut(user).filter(|known| known.hash == hash);
         known.is_some_and(|known| !std::mem::replace(&mut known.is_replaced, true))
@@ -231,20 +247,41 @@ mod tests {
     async fn a_hash_is_replaced_once_however_many_log_in() {
         let passwords = Passwords::default();
         let old = bcrypt::hash("secret", 4).unwrap();
-        assert!(!passwords.begins_replacement("me", &old));
+        assert!(!passwords.begins_replacement("me", "secret", &old));
         let mut replacements = 0;
         for _ in 0..2 {
             let log_in = || passwords.check("me", "secret", Some(&old));
             let (one, other) = tokio::join!(log_in(), log_in());
             assert_eq!((one, other), (Ok(true), Ok(true)));
             for _ in 0..2 {
-                replacements += u32::from(passwords.begins_replacement("me", &old));
+                replacements += u32::from(passwords.begins_replacement("me", "secret", &old));
             }
         }
         assert_eq!(replacements, 1);
         let next = bcrypt::hash("next", 4).unwrap();
         assert_eq!(passwords.check("me", "next", Some(&next)).await, Ok(true));
-        assert!(passwords.begins_replacement("me", &next));
+        assert!(passwords.begins_replacement("me", "next", &next));
+    }
+
+    #[tokio::test]
+    async fn login_that_bcrypt_cannot_tell_from_others_keeps_the_hash() {
+        let prefix = "é".repeat(BCRYPT_BYTES / 2);
+        let long = format!("{prefix}right");
+        let longest_exact = "x".repeat(BCRYPT_BYTES - 1);
+        for (password, login, is_replaced) in [
+            (long.as_str(), format!("{prefix}wrong"), false),
+            (&long, prefix.clone(), false),
+            (&long, long.clone(), false),
+            (&prefix, long.clone(), false),
+            ("secret", "secret\0secret".to_string(), false),
+            (&longest_exact, longest_exact.clone(), true),
+        ] {
+            let passwords = Passwords::default();
+            let hash = bcrypt::hash(password, 4).unwrap();
+            assert_eq!(passwords.check("me", &login, Some(&hash)).await, Ok(true));
+            let begins = passwords.begins_replacement("me", &login, &hash);
+            assert_eq!(begins, is_replaced, "{login:?}");
+        }
     }
 
     #[tokio::test]

@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use hyper::http::request::Parts;
 use storage::Engine;
 
-use super::password::is_bcrypt;
 use super::{AuthError, Credentials, Identity, Passwords, Person, jwt};
 
 /// `[auth]`.
@@ -113,7 +112,7 @@ impl Users {
         let Some((hash, person)) = known.filter(|_| right) else {
             return Err(AuthError::Failed);
         };
-        if is_bcrypt(&hash) && self.passwords.begins_replacement(user, &hash) {
+        if self.passwords.begins_replacement(user, password, &hash) {
             let (name, password) = (user.to_string(), password.to_string());
             let store = self.store.clone();
             tokio::task::spawn_blocking(move || {
