@@ -61,12 +61,15 @@ fn read(bencher: Bencher, kind: Kind) {
 fn shard(directory: &TempDir, kind: Kind) -> Shard {
     let path = |name: &str| directory.path().join(name);
     let shards = path("data/db/autogen/1");
-    for directory in [&path("meta"), &path("wal"), &shards] {
+    for directory in [&path("meta"), &path("wal/db/autogen/1"), &shards] {
         fs::create_dir_all(directory).expect("a directory");
     }
     let group = protobuf::ShardGroupInfo {
         end_time: i64::MAX,
-        shards: vec![protobuf::ShardInfo { id: 1 }],
+        shards: vec![protobuf::ShardInfo {
+            id: 1,
+            ..Default::default()
+        }],
         ..Default::default()
     };
     let policy = protobuf::RetentionPolicyInfo {
@@ -81,6 +84,7 @@ fn shard(directory: &TempDir, kind: Kind) -> Shard {
     };
     let schema = protobuf::Data {
         databases: vec![database],
+        max_shard_id: 1,
         ..Default::default()
     };
     fs::write(path("meta/meta.db"), schema.encode_to_vec()).expect("a schema");

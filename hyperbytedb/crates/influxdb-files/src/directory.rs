@@ -1,135 +1,211 @@
 //! The data directories of an InfluxDB: `DATABASE/POLICY/SHARD` with TSM files, and the same below another directory
 //! with the write-ahead log.
 
-use std::collections::HashSet;
+mod running;
+
+use std::collections::{HashMap, HashSet};
 use std::fs::{self, File};
 use std::io::{BufReader, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use crate::files::Files;
-use crate::log::LogReader;
-use crate::schema::KnownShard;
+use crate::history::{damaged, modified_at, read};
+use crate::log::{Log, LogReader};
+use crate::precreation::{Evidence, was_never_written};
+use crate::schema::{self, KnownShard, MetaDb};
 use crate::shard::Place;
+use crate::source::metadata;
 use crate::tombstones::Tombstones;
-use crate::tsm::{self, TsmFile};
-use crate::{Damage, Error, Shard, Unread, Why};
+use crate::tsm::{TsmFile, TsmId};
+use crate::{Damage, Error, History, Reason, Shard, Unread, Why};
 
-/// Finds the shards with points, and what else lies where shards are.
-pub(crate) fn find_shards(
-    data: &Path,
-    wal: &Path,
-    known: Vec<KnownShard>,
-) -> Result<(Vec<Shard>, Vec<Unread>), Error> {
+/// Reads the schema and finds the shards, and what else lies where shards are.
+pub(crate) fn open(meta: &Path, data: &Path, wal: &Path) -> Result<History, Error> {
+    let meta_path = meta.join("meta.db");
+    let meta_db = schema::read(&read(&meta_path)?).map_err(damaged(&meta_path))?;
+    let meta_file = fs::metadata(&meta_path).map_err(Error::read(&meta_path))?;
     for path in [data, wal] {
-        if !path.is_dir() {
+        // InfluxDB creates the WAL directory with the first shard.
+        if metadata(path)?.is_none() && (path == data || !meta_db.shards.is_empty()) {
             let path = path.to_path_buf();
             return Err(Error::Missing { path });
         }
     }
-    let (mut shards, mut unread) = (Vec::new(), Vec::new());
-    let mut paths = HashSet::new();
-    for shard in known {
-        let place = Path::new(&shard.database)
-            .join(&shard.policy)
-            .join(shard.id.to_string());
-        let (data, wal) = (data.join(&place), wal.join(&place));
-        paths.insert(data.clone());
-        let mut tell = |path: &Path, why| {
-            let path = path.to_path_buf();
-            unread.push(Unread { path, why });
-        };
-        if data.is_file() {
-            tell(&data, Why::OldFormat);
-            continue;
-        }
-        let files = [list(&data)?, list(&wal)?].concat();
-        let is_aside = |file: &&Entry| file.path.to_string_lossy().ends_with(".tsm.bad");
-        for file in files.iter().filter(is_aside) {
-            tell(&file.path, Why::PutAside);
-        }
-        let is_part = |file: &&Entry| ["tsm", "wal"].iter().any(|kind| file.is(kind));
-        let bytes = files.iter().filter(is_part).map(|file| file.bytes).sum();
-        if bytes == 0 {
-            continue;
-        }
-        if shard.is_deleted {
-            tell(&data, Why::Expired);
-            continue;
-        }
-        let place = Place::Directories { data, wal };
-        shards.push(Shard::new(shard, bytes, place));
+    let mut shards = Vec::new();
+    for policy in meta_db
+        .shards
+        .chunk_by(|a, b| a.policy_key() == b.policy_key())
+    {
+        shards.extend(find_shards(policy, [data, wal], modified_at(&meta_file))?);
     }
-    unread.extend(find_unknown(data, &paths)?);
-    Ok((shards, unread))
+    let mut unread = Vec::from_iter(meta_db.unknown_parts(&meta_path));
+    unread.extend(find_unread(data, &meta_db)?);
+    Ok(History {
+        schema: meta_db.schema,
+        shards,
+        unread,
+        taken_at: None,
+        warnings: warnings(meta, data, wal),
+        incomplete: HashSet::new(),
+    })
 }
 
-/// Shards that are not in `known`.
-fn find_unknown(data: &Path, known: &HashSet<PathBuf>) -> Result<Vec<Unread>, Error> {
-    let mut unknown = Vec::new();
+fn warnings(meta: &Path, data: &Path, wal: &Path) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if let Some(process) = running::find_server(&[data, wal]) {
+        warnings.push(format!(
+            "{} belongs to a running InfluxDB (process {process}), so later writes and deletes are not read: stop it before the final run",
+            data.display()
+        ));
+    }
+    let bolt = meta.with_file_name("influxd.bolt");
+    if bolt.exists() {
+        warnings.push(format!(
+            "{} belongs to InfluxDB 2: if this server was upgraded, points written since then are not read",
+            bolt.display()
+        ));
+    }
+    warnings
+}
+
+/// The live ones among the shards of a retention policy. `roots` are the data and the WAL directory.
+fn find_shards(
+    policy: &[KnownShard],
+    roots: [&Path; 2],
+    meta_changed_at: i64,
+) -> Result<Vec<Shard>, Error> {
+    let directories = |shard: &KnownShard| roots.map(|root| root.join(shard.directory()));
+    let mut written = HashSet::new();
+    let mut shards_changed_at = i64::MIN;
+    for shard in policy {
+        for directory in directories(shard) {
+            if directory.is_symlink() || metadata(&directory)?.is_some() {
+                written.insert(shard.id);
+            }
+        }
+    }
+    // A directory is modified when an entry is added to it or removed.
+    for mut parent in policy.first().map(directories).into_iter().flatten() {
+        parent.pop();
+        let changed_at = metadata(&parent)?.map_or(i64::MAX, |parent| modified_at(&parent));
+        shards_changed_at = shards_changed_at.max(changed_at);
+    }
+    let evidence = Evidence {
+        meta_changed_at,
+        shards_changed_at,
+        last_written_id: written.iter().max().copied(),
+    };
+    let mut shards = Vec::new();
+    for shard in policy.iter().filter(|shard| !shard.is_deleted) {
+        let [data, wal] = directories(shard);
+        let files = [list(&data)?, list(&wal)?].concat();
+        let files = files.iter().filter(|file| file.is("tsm") || file.is("wal"));
+        let place = if written.contains(&shard.id) {
+            Place::Directories { data, wal }
+        } else if was_never_written(shard, evidence) {
+            Place::NeverWritten
+        } else {
+            Place::Missing(data)
+        };
+        shards.push(Shard::new(shard, files.map(|file| file.bytes).sum(), place));
+    }
+    Ok(shards)
+}
+
+/// Directories of shards that are not live in `meta.db`.
+fn find_unread(data: &Path, meta: &MetaDb) -> Result<Vec<Unread>, Error> {
+    let known = meta
+        .shards
+        .iter()
+        .map(|shard| (data.join(shard.directory()), shard.is_deleted));
+    let deleted: HashMap<PathBuf, bool> = known.collect();
+    let mut unread = Vec::new();
     for database in list(data)? {
         for policy in list(&database.path)? {
             // Not a policy, but the numbers of series.
             if policy.path.ends_with("_series") {
                 continue;
             }
-            for shard in list(&policy.path)? {
-                let name = shard.path.file_name().and_then(|name| name.to_str());
-                let is_shard = name.is_some_and(|name| name.parse::<u64>().is_ok());
-                if is_shard && !known.contains(&shard.path) {
-                    unknown.push(Unread {
-                        path: shard.path,
-                        why: Why::Unknown,
-                    });
-                }
+            for Entry { path, .. } in list(&policy.path)? {
+                let name = path.file_name().and_then(|name| name.to_str());
+                let id = name.and_then(|name| name.parse::<u64>().ok());
+                let why = match (id, deleted.get(&path)) {
+                    (None, _) | (_, Some(false)) => continue,
+                    (_, Some(true)) => Why::Expired,
+                    (Some(id), None) if id > meta.max_shard_id => Why::NewerThanMeta,
+                    (Some(_), None) => Why::Unknown,
+                };
+                unread.push(Unread { path, why });
             }
         }
     }
-    Ok(unknown)
+    Ok(unread)
 }
 
 /// Opens the files of a shard. Open files stay readable when InfluxDB removes them, so that it is enough to see that
 /// there are the same ones before and after.
-pub(crate) fn open(data: &Path, wal: &Path) -> Result<Files, Error> {
+pub(crate) fn open_shard(data: &Path, wal: &Path) -> Result<Files, Error> {
     let before = (list(data)?, list(wal)?);
-    let mut damages = Vec::new();
+    let mut damages = find_gaps((data, &before.0), (wal, &before.1))?;
     let mut files = Vec::new();
     for entry in before.0.iter().filter(|entry| entry.is("tsm")) {
         let file = File::open(&entry.path).map_err(vanished(&entry.path))?;
+        let modified = modified_at(&file.metadata().map_err(Error::read(&entry.path))?);
+        // Rounded as in a backup.
+        let modified =
+            u64::try_from(modified).map_or(0, |time| (time + 500_000_000) / 1_000_000_000);
         let tombstones = read_tombstones(&before.0, &entry.path, &mut damages)?;
-        match TsmFile::new(entry.path.clone(), file, tombstones) {
+        match TsmFile::new(entry.path.clone(), file, modified, tombstones) {
             Ok(file) => files.push(file),
             Err(damage) => damages.push(damage),
         }
     }
-    files.sort_by_cached_key(|file| tsm::written(&file.path));
-    let mut log = LogReader::default();
-    let mut segments = before.1.iter().filter(|entry| entry.is("wal")).peekable();
-    while let Some(segment) = segments.next() {
-        let bytes = fs::read(&segment.path).map_err(vanished(&segment.path))?;
-        log.segment(
-            &segment.path,
-            &bytes,
-            segments.peek().is_none(),
-            &mut damages,
-        );
-    }
-    let is_same = |before: &[Entry], after: &[Entry]| {
-        // The log may grow meanwhile.
-        let part = |entry: &Entry| {
-            (
-                entry.path.clone(),
-                entry.bytes * u64::from(!entry.is("wal")),
-            )
-        };
-        before.iter().map(part).eq(after.iter().map(part))
+    files.sort_by_cached_key(|file| TsmId::parse(&file.path));
+    let log = read_wal(&before.1, &mut damages)?;
+    // The WAL may grow meanwhile.
+    let fixed = |entry: &Entry| {
+        (
+            entry.path.clone(),
+            entry.bytes * u64::from(!entry.is("wal")),
+        )
     };
     for (path, before) in [(data, &before.0), (wal, &before.1)] {
-        if !is_same(before, &list(path)?) {
+        if !before.iter().map(fixed).eq(list(path)?.iter().map(fixed)) {
             let path = path.to_path_buf();
             return Err(Error::Changing { path });
         }
     }
-    Ok(Files::new(files, log.finish(), wal.to_path_buf(), damages))
+    Ok(Files::new(files, log, wal.to_path_buf(), damages))
+}
+
+/// What a shard is known to lack, given its two directories and their entries. InfluxDB creates both whenever it opens a
+/// shard, so a missing one is not an empty one. It is an error if the other has nothing to read either.
+fn find_gaps(data: (&Path, &[Entry]), wal: (&Path, &[Entry])) -> Result<Vec<Damage>, Error> {
+    let is_bad = |entry: &&Entry| entry.path.to_string_lossy().ends_with(".tsm.bad");
+    let quarantined = |entry: &Entry| Damage::of_file(entry.path.clone(), Reason::Quarantined);
+    let mut damages: Vec<Damage> = data.1.iter().filter(is_bad).map(quarantined).collect();
+    let has_points = |entry: &Entry| entry.bytes > 0 && (entry.is("tsm") || entry.is("wal"));
+    let has_points = data.1.iter().chain(wal.1).any(has_points);
+    for (path, reason) in [(data.0, Reason::DataMissing), (wal.0, Reason::WalMissing)] {
+        let path = path.to_path_buf();
+        match metadata(&path)? {
+            Some(found) if found.is_dir() => {}
+            Some(_) if reason == Reason::DataMissing => return Err(Error::OldFormat { path }),
+            _ if has_points => damages.push(Damage::of_file(path, reason)),
+            _ => return Err(Error::Missing { path }),
+        }
+    }
+    Ok(damages)
+}
+
+fn read_wal(entries: &[Entry], damages: &mut Vec<Damage>) -> Result<Log, Error> {
+    let mut log = LogReader::default();
+    let mut segments = entries.iter().filter(|entry| entry.is("wal")).peekable();
+    while let Some(segment) = segments.next() {
+        let bytes = fs::read(&segment.path).map_err(vanished(&segment.path))?;
+        log.segment(&segment.path, &bytes, segments.peek().is_none(), damages);
+    }
+    Ok(log.finish())
 }
 
 /// The tombstones of a TSM file.
@@ -194,3 +270,6 @@ fn vanished(path: &Path) -> impl FnOnce(std::io::Error) -> Error {
         _ => Error::read(&path)(error),
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -12,18 +12,43 @@ pub enum Error {
         "{} holds no files of an InfluxDB 1.x: name the directory with meta, data and wal in it, or one that `influxd backup` has written", path.display()
     )]
     NotInfluxDb { path: PathBuf },
+    #[error(
+        "{} holds files of InfluxDB {version}, and only those of InfluxDB 1.x can be read: export the points as line protocol and import that", path.display()
+    )]
+    LaterVersion { path: PathBuf, version: u8 },
+    #[error(
+        "cannot use {} as influxdb.conf: {reason}; name the directory with meta and data in it, and the WAL directory if it is elsewhere", path.display()
+    )]
+    Config { path: PathBuf, reason: String },
+    #[error("{option} was named, but {} is {kind} and needs none: leave the option out", path.display())]
+    UnusedOption {
+        option: &'static str,
+        path: PathBuf,
+        kind: &'static str,
+    },
+    #[error("{} holds backups of different servers: give each server a directory of its own", path.display())]
+    MixedServers { path: PathBuf },
     #[error("cannot read {}: {source}{}", path.display(), advice(source))]
     Read { path: PathBuf, source: io::Error },
     #[error(
-        "{} is missing: influxdb.conf says where it is; a directory without its write-ahead log lacks the latest points", path.display()
+        "{} is missing: name the influxdb.conf or the WAL directory if it is elsewhere, or restore it; without its WAL a shard lacks the latest points", path.display()
     )]
     Missing { path: PathBuf },
     #[error(
         "{} has changed while it was read: stop InfluxDB, or read what `influxd backup -portable` writes", path.display()
     )]
     Changing { path: PathBuf },
-    #[error("meta.db lists shard {id}, but {} is missing: either it was never written to, or its files are lost", path.display())]
+    /// The shard may be empty or lost, and the files do not tell which.
+    #[error(
+        "InfluxDB lists shard {id}, but there are no files of it at {}: either it is empty, or its files are lost or were left out of the backup (by -since, -start, -end, -shard or -skip-errors)", path.display()
+    )]
     ShardMissing { id: u64, path: PathBuf },
+    #[error("{} is in the manifest, but missing: copy it again or make a new backup", path.display())]
+    ArchiveMissing { path: PathBuf },
+    #[error("{} is damaged ({reason}): copy it again or make a new backup", path.display())]
+    ArchiveDamaged { path: PathBuf, reason: String },
+    #[error("{} is a b1 or bz1 shard: InfluxDB 0.10 to 0.12 can convert it with influx_tsm", path.display())]
+    OldFormat { path: PathBuf },
     #[error("{} is damaged ({reason}): put a copy from a backup in its place", path.display())]
     Schema { path: PathBuf, reason: String },
     #[error(
@@ -118,6 +143,33 @@ pub enum Reason {
     Key,
     #[error("it is no TSM file")]
     NotTsm,
+    #[error("its index does not match its blocks")]
+    Index,
+    #[error("it is not a valid tar file from here on")]
+    Tar,
+    #[error("InfluxDB puts no file with such a name into a backup")]
+    UnknownFile,
+    #[error("it has points outside of the times that meta.db gives the shard")]
+    OutsideShard,
+    #[error(
+        "InfluxDB could not read it and has renamed it: restore it from a backup, or remove it to go on without its points"
+    )]
+    Quarantined,
+    #[error("the data directory of the shard is missing, so only its WAL is read")]
+    DataMissing,
+    #[error(
+        "the WAL directory of the shard is missing, and the latest points with it: name the influxdb.conf or the WAL directory"
+    )]
+    WalMissing,
+    /// Like [`Error::ShardMissing`], this may be harmless, and the files do not tell.
+    #[error(
+        "earlier files of the shard are not in the backup: unless all their points were deleted, it was made with -since or -start and needs the earlier backups in the same directory"
+    )]
+    BaseMissing,
+    #[error(
+        "a later backup may have replaced this file, so points deleted in between may come back: use one full backup"
+    )]
+    MaybeCompacted,
     /// Each key is told once. Names that differ in such bytes alone become the same one.
     #[error("its name is not UTF-8: U+FFFD stands for each wrong byte, as in InfluxDB's JSON")]
     Name,

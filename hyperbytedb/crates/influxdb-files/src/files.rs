@@ -1,9 +1,11 @@
 //! The open files of one shard, read side by side in the order of their keys.
 
 use std::collections::VecDeque;
+use std::io;
 use std::path::PathBuf;
 
 use crate::block::Points;
+use crate::fingerprint::Fingerprint;
 use crate::log::{Log, LogValues};
 use crate::text::text;
 use crate::tsm::TsmFile;
@@ -19,6 +21,8 @@ pub(crate) struct Files {
     wal: PathBuf,
     /// Findings that are not reported yet.
     pub damages: VecDeque<Damage>,
+    /// Of the WAL, and of the damage that was found on opening.
+    opened: Fingerprint,
     /// Reused for blocks that are decompressed.
     buffer: Vec<u8>,
 }
@@ -36,7 +40,12 @@ pub(crate) enum Origin {
 
 impl Files {
     pub fn new(tsm: Vec<TsmFile>, log: Log, wal: PathBuf, damages: Vec<Damage>) -> Self {
+        let mut opened = log.fingerprint;
+        for damage in &damages {
+            opened.add(damage.to_string().as_bytes());
+        }
         let mut files = Self {
+            opened,
             tsm,
             log,
             wal,
@@ -47,6 +56,14 @@ impl Files {
             files.next_key(number);
         }
         files
+    }
+
+    pub fn fingerprint(&self) -> io::Result<Fingerprint> {
+        let mut fingerprint = self.opened;
+        for file in &self.tsm {
+            file.add_to(&mut fingerprint)?;
+        }
+        Ok(fingerprint)
     }
 
     /// The first key that was not taken.
@@ -147,18 +164,17 @@ impl Files {
             return;
         };
         let is_deleted = |(min, max): &(i64, i64)| *min <= entry.min && *max >= entry.max;
-        let reason = if deleted.iter().any(is_deleted) {
-            None
-        } else {
-            match self.decode_block(blocks.file, &entry, points) {
-                Ok(0) => None,
-                Ok(changed) => Some(Reason::Text(changed)),
-                Err(reason) => {
-                    points.clear();
-                    Some(reason)
-                }
+        // The times in the index have no checksum, so a block is decoded even if they say that all of it is deleted.
+        let reason = match self.decode_block(blocks.file, &entry, points) {
+            Ok(0) => None,
+            Ok(changed) => Some(Reason::Text(changed)),
+            Err(reason) => {
+                points.clear();
+                Some(reason)
             }
         };
+        let reason =
+            reason.filter(|reason| *reason == Reason::Times || !deleted.iter().any(is_deleted));
         points.delete(deleted);
         self.skip_block(blocks, key, reason);
     }

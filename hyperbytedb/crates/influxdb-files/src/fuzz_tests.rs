@@ -154,7 +154,7 @@ fn any_tsm_file_is_read_without_a_panic() {
         own.write_all_at(&bytes, 0).expect("its content");
         let file = own.try_clone().expect("the file");
         let (tombstones, _) = Tombstones::read(&random.bytes(&deleted)[..]);
-        if let Ok(file) = TsmFile::new("1-1.tsm".into(), file, tombstones) {
+        if let Ok(file) = TsmFile::new("1-1.tsm".into(), file, 0, tombstones) {
             read_all(Files::new(
                 vec![file],
                 Log::default(),

@@ -18,6 +18,9 @@
 //! # }
 //! ```
 //!
+//! A shard that yields no rows, no [`Damage`] and no [`Error`] is empty. One that is known to lack something never reads
+//! that way.
+//!
 //! A shard is read in memory that does not depend on its size, except for its write-ahead log and its tombstones
 //! ([`Shard::read`] says how much they take). Nothing is written, but unpacked files of backups.
 
@@ -30,10 +33,14 @@ mod encode;
 mod error;
 mod field;
 mod files;
+mod fingerprint;
+#[cfg(test)]
+mod fixtures;
 #[cfg(test)]
 mod fuzz_tests;
 mod history;
 mod log;
+mod precreation;
 mod read_ahead;
 mod rows;
 mod schema;

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use crate::block::Points;
 use crate::codec::string;
+use crate::fingerprint::Fingerprint;
 use crate::{Damage, FieldType, Values};
 
 /// The limits of one part of a key's values: values, and bytes of text.
@@ -25,6 +26,8 @@ pub(crate) struct Log {
     /// The current key, and where its values start.
     next: usize,
     next_value: usize,
+    /// Of the segments that are not empty.
+    pub fingerprint: Fingerprint,
 }
 
 type LogKey = (Box<[u8]>, FieldType);
@@ -127,6 +130,7 @@ pub(crate) struct LogReader {
     /// Reused for the data of entries, and for keys that are looked up.
     buffer: Vec<u8>,
     key: Vec<u8>,
+    fingerprint: Fingerprint,
 }
 
 /// A range of times deleted from a key.
@@ -143,6 +147,9 @@ impl LogReader {
     /// Reads a segment; segments come in the order of their names. What InfluxDB was writing when it stopped is at
     /// the end of the last one and no damage.
     pub fn segment(&mut self, path: &Path, bytes: &[u8], is_last: bool, damages: &mut Vec<Damage>) {
+        if !bytes.is_empty() {
+            self.fingerprint.add(bytes);
+        }
         let mut start = 0;
         while start < bytes.len() {
             let reason = match self.entry(&bytes[start..]) {
@@ -182,6 +189,7 @@ impl LogReader {
             keys,
             mut values,
             texts,
+            fingerprint,
             ..
         } = self;
         let mut keys: Vec<(LogKey, u32)> = keys
@@ -204,6 +212,7 @@ impl LogReader {
             texts,
             next: 0,
             next_value: 0,
+            fingerprint,
         }
     }
 

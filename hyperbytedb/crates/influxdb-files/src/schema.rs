@@ -2,7 +2,16 @@
 
 pub(crate) mod protobuf;
 
+use std::collections::HashSet;
+use std::path::{Path, PathBuf};
+
 use prost::{DecodeError, Message};
+use thiserror::Error;
+
+use crate::{Unread, Why};
+
+/// The year 2001, in nanoseconds since 1970. No InfluxDB has deleted a shard before.
+const EARLIEST_DELETION: i64 = 1_000_000_000_000_000_000;
 
 /// Everything that is no point.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -81,47 +90,120 @@ pub(crate) struct KnownShard {
     pub end: i64,
     /// Whether its time is over and its files are about to go.
     pub is_deleted: bool,
+    /// Whether it starts where an older shard of its policy ends.
+    pub continues_previous: bool,
+}
+
+impl KnownShard {
+    /// The database and the retention policy.
+    pub fn policy_key(&self) -> (&str, &str) {
+        (&self.database, &self.policy)
+    }
+
+    pub fn directory(&self) -> PathBuf {
+        shard_directory(&self.database, &self.policy, self.id)
+    }
+}
+
+/// Where a shard is below the data directory, below the WAL directory, and in an archive.
+pub(crate) fn shard_directory(database: &str, policy: &str, id: u64) -> PathBuf {
+    Path::new(database).join(policy).join(id.to_string())
 }
 
 /// The content of `meta.db`.
-pub(crate) type MetaDb = (Schema, Vec<KnownShard>);
+#[derive(Debug)]
+pub(crate) struct MetaDb {
+    pub schema: Schema,
+    /// By database, policy and time.
+    pub shards: Vec<KnownShard>,
+    /// The ID of the shard that was created last, which may have been dropped.
+    pub max_shard_id: u64,
+    has_unknown_parts: bool,
+}
 
-/// Reads the content of `meta.db`, which is part of backups, too.
-pub(crate) fn read(bytes: &[u8]) -> Result<MetaDb, DecodeError> {
+impl MetaDb {
+    /// A flipped bit can turn a user or a shard into a field that is skipped. It is no error, because a later InfluxDB
+    /// may add fields.
+    pub fn unknown_parts(&self, path: &Path) -> Option<Unread> {
+        self.has_unknown_parts.then(|| Unread {
+            path: path.to_path_buf(),
+            why: Why::UnknownParts,
+        })
+    }
+}
+
+#[derive(Debug, Error)]
+pub(crate) enum MetaError {
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
+    #[error("it is empty")]
+    Empty,
+    #[error("it lists shard {0} twice")]
+    DuplicateShard(u64),
+    #[error("it says that shard {0} was deleted before InfluxDB existed")]
+    DeletionTime(u64),
+}
+
+/// Reads the content of `meta.db`, which is part of backups, too. It has no checksum, so it is checked for what InfluxDB
+/// would never write.
+pub(crate) fn read(bytes: &[u8]) -> Result<MetaDb, MetaError> {
+    if bytes.is_empty() {
+        return Err(MetaError::Empty);
+    }
     let data = protobuf::Data::decode(bytes)?;
     let mut shards = Vec::new();
     for database in &data.databases {
         for policy in &database.policies {
-            for group in &policy.shard_groups {
-                shards.extend(group.shards.iter().map(|shard| KnownShard {
-                    database: database.name.clone(),
-                    policy: policy.name.clone(),
-                    id: shard.id,
-                    // The first shard that there can be starts before the first time that a number can hold, and
-                    // InfluxDB stores what is left of it.
-                    start: if group.start_time > group.end_time {
-                        i64::MIN
-                    } else {
-                        group.start_time
-                    },
-                    end: group.end_time,
-                    is_deleted: group.deleted_at != 0,
-                }));
-            }
+            shards.extend(policy_shards(&database.name, policy)?);
         }
     }
-    let schema = Schema {
-        databases: data.databases.into_iter().map(Database::from).collect(),
-        users: data.users.into_iter().map(User::from).collect(),
-        index: data.index,
-        cluster_id: data.cluster_id,
-    };
-    Ok((schema, shards))
+    let mut ids = HashSet::new();
+    if let Some(shard) = shards.iter().find(|shard| !ids.insert(shard.id)) {
+        return Err(MetaError::DuplicateShard(shard.id));
+    }
+    Ok(MetaDb {
+        shards,
+        max_shard_id: data.max_shard_id,
+        has_unknown_parts: data.encode_to_vec() != bytes,
+        schema: Schema {
+            databases: data.databases.into_iter().map(Database::from).collect(),
+            users: data.users.into_iter().map(User::from).collect(),
+            index: data.index,
+            cluster_id: data.cluster_id,
+        },
+    })
 }
 
-/// Reads the `*.meta` file of a portable backup.
-pub(crate) fn read_portable(bytes: &[u8]) -> Result<MetaDb, DecodeError> {
-    read(&protobuf::PortableData::decode(bytes)?.data)
+fn policy_shards(
+    database: &str,
+    policy: &protobuf::RetentionPolicyInfo,
+) -> Result<Vec<KnownShard>, MetaError> {
+    let mut shards: Vec<KnownShard> = Vec::new();
+    for group in &policy.shard_groups {
+        for shard in &group.shards {
+            if group.deleted_at != 0 && group.deleted_at < EARLIEST_DELETION {
+                return Err(MetaError::DeletionTime(shard.id));
+            }
+            let is_before =
+                |previous: &KnownShard| previous.end == group.start_time && previous.id < shard.id;
+            shards.push(KnownShard {
+                database: database.to_string(),
+                policy: policy.name.clone(),
+                id: shard.id,
+                // The first shard that there can be starts before the first time that a number can hold, and
+                // InfluxDB stores what is left of it.
+                start: if group.start_time > group.end_time {
+                    i64::MIN
+                } else {
+                    group.start_time
+                },
+                end: group.end_time,
+                is_deleted: group.deleted_at != 0,
+                continues_previous: shards.last().is_some_and(is_before),
+            });
+        }
+    }
+    Ok(shards)
 }
 
 impl From<protobuf::DatabaseInfo> for Database {
@@ -192,7 +274,11 @@ mod tests {
             start_time,
             end_time,
             deleted_at,
-            shards: vec![ShardInfo { id }],
+            shards: vec![ShardInfo {
+                id,
+                ..Default::default()
+            }],
+            ..Default::default()
         }
     }
 
@@ -203,7 +289,10 @@ mod tests {
             future_write_limit: Some(0),
             past_write_limit: Some(5),
             // The start of the second is below the least number, and has become one of the greatest.
-            shard_groups: vec![group(1, 0, 10, 0), group(2, i64::MAX - 7, i64::MIN + 9, 3)],
+            shard_groups: vec![
+                group(1, 0, 10, 0),
+                group(2, i64::MAX - 7, i64::MIN + 9, i64::MAX),
+            ],
             ..Default::default()
         };
         let database = DatabaseInfo {
@@ -224,7 +313,7 @@ mod tests {
             users: vec![user],
             ..Default::default()
         };
-        let (schema, shards) = read(&data.encode_to_vec()).expect("a schema");
+        let MetaDb { schema, shards, .. } = read(&data.encode_to_vec()).expect("a schema");
         let policy = &schema.databases[0].policies[0];
         assert_eq!(
             (policy.future_write_limit, policy.past_write_limit),

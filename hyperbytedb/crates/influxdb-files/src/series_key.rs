@@ -20,6 +20,9 @@ pub(crate) struct SeriesKey {
 impl SeriesKey {
     /// Splits where InfluxDB does it: at characters without a backslash before them. A backslash that escapes nothing
     /// stays.
+    ///
+    /// The measurement is what a write makes of it, which also unescapes `\=` and `\"`. The index `inmem` lists a
+    /// name with two backslashes before such a character without both, but finds no points under that name.
     pub fn parse(key: &str) -> Self {
         let (measurement, mut rest) = split(key, b',');
         let mut tags = Vec::new();
@@ -32,7 +35,7 @@ impl SeriesKey {
             }
         }
         Self {
-            measurement: unescape(measurement, ", "),
+            measurement: unescape(measurement, ",= \""),
             tags,
         }
     }
@@ -80,7 +83,7 @@ mod tests {
         assert_eq!(parsed("cpu"), ("cpu".into(), tags(&[])));
         let key = r"a\ b\,c=d\=e,k\=1\,\ =v\ \=\,,z=°C";
         let expected = tags(&[("k=1, ", "v =,"), ("z", "°C")]);
-        assert_eq!(parsed(key), (r"a b,c=d\=e".into(), expected));
+        assert_eq!(parsed(key), ("a b,c=d=e".into(), expected));
     }
 
     #[test]

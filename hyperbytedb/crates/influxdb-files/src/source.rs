@@ -1,10 +1,17 @@
-//! Where the files of an InfluxDB are.
+//! Finds the directories of an InfluxDB, or its backup, from what the user has named.
+
+mod config;
+mod later_versions;
 
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use crate::{Error, backup};
+use config::Config;
+
+const CONFIG_NAME: &str = "influxdb.conf";
+const SYSTEM_CONFIG: &str = "/etc/influxdb/influxdb.conf";
 
 /// What the user says about a source besides its path.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -32,36 +39,104 @@ pub enum Source {
 }
 
 impl Source {
-    /// Recognizes what is at a path: a backup, or the directory with `meta`, `data` and `wal` in it, or one of these
-    /// three.
+    /// Recognizes what is at a path: a backup, an influxdb.conf, the directory with `meta`, `data` and `wal` in it, or
+    /// one of these three.
+    ///
+    /// Unless the user names an influxdb.conf, the one in or beside the directory or in `/etc/influxdb` is used, but only
+    /// if it describes this directory: that of a copy still names the original.
     ///
     /// # Errors
-    /// When nothing of an InfluxDB 1.x is there, or it cannot be read.
+    /// When nothing of an InfluxDB 1.x is there, it cannot be read, or an option does not apply to it.
     pub fn find(path: &Path, options: &Options) -> Result<Self, Error> {
         let path = fs::canonicalize(path).map_err(Error::read(path))?;
+        if path.is_file() {
+            return Self::from_config_file(path, options);
+        }
+        let root = find_root(&path)?;
+        if root.is_none() {
+            later_versions::refuse(&path)?;
+        }
         if backup::is_backup(&path)? {
-            let scratch = options.scratch.clone().unwrap_or_else(std::env::temp_dir);
-            return Ok(Self::Backup { path, scratch });
+            return Self::from_backup(path, options);
         }
-        for root in path.ancestors().take(2) {
-            if exists(&root.join("meta/meta.db"))? {
-                return Ok(Self::Directories {
-                    meta: root.join("meta"),
-                    data: root.join("data"),
-                    wal: options.wal_dir.clone().unwrap_or_else(|| root.join("wal")),
-                });
-            }
+        let base = root.as_deref().unwrap_or(&path);
+        let directories = [path.clone(), base.join("meta"), base.join("data")];
+        let config = match &options.config {
+            Some(file) => Some(Config::read_for(file, &directories)?),
+            None => discover_config(&path, &directories),
+        };
+        match (config, root) {
+            (Some(config), root) => config.into_source(root.as_deref(), options),
+            (None, Some(root)) => Ok(Self::Directories {
+                meta: root.join("meta"),
+                data: root.join("data"),
+                wal: options.wal_dir.clone().unwrap_or_else(|| root.join("wal")),
+            }),
+            (None, None) => Err(Error::NotInfluxDb { path }),
         }
-        Err(Error::NotInfluxDb { path })
+    }
+
+    fn from_config_file(path: PathBuf, options: &Options) -> Result<Self, Error> {
+        if let Some(other) = &options.config
+            && fs::canonicalize(other).map_err(Error::read(other))? != path
+        {
+            return Err(Error::UnusedOption {
+                option: "a second influxdb.conf",
+                path,
+                kind: "a configuration file itself",
+            });
+        }
+        Config::read(&path)?.into_source(None, options)
+    }
+
+    fn from_backup(path: PathBuf, options: &Options) -> Result<Self, Error> {
+        let given = [
+            options.wal_dir.as_ref().map(|_| "a WAL directory"),
+            options.config.as_ref().map(|_| "an influxdb.conf"),
+        ];
+        if let Some(option) = given.into_iter().flatten().next() {
+            let kind = "a backup";
+            return Err(Error::UnusedOption { option, path, kind });
+        }
+        let scratch = options.scratch.clone().unwrap_or_else(std::env::temp_dir);
+        Ok(Self::Backup { path, scratch })
     }
 }
 
-fn exists(path: &Path) -> Result<bool, Error> {
+/// The directory with `meta/meta.db` in it.
+fn find_root(path: &Path) -> Result<Option<PathBuf>, Error> {
+    let is_part = ["meta", "data", "wal"]
+        .iter()
+        .any(|name| path.ends_with(name));
+    for root in path.ancestors().take(1 + usize::from(is_part)) {
+        if metadata(&root.join("meta/meta.db"))?.is_some() {
+            return Ok(Some(root.to_path_buf()));
+        }
+    }
+    Ok(None)
+}
+
+/// An influxdb.conf at a usual location that describes one of `directories`. One that cannot be read is passed over:
+/// if the WAL is elsewhere, each shard reports that its WAL directory is missing.
+fn discover_config(path: &Path, directories: &[PathBuf]) -> Option<Config> {
+    let nearby = path
+        .ancestors()
+        .take(2)
+        .map(|parent| parent.join(CONFIG_NAME));
+    let mut files = nearby.chain([PathBuf::from(SYSTEM_CONFIG)]);
+    files.find_map(|file| Config::read_for(&file, directories).ok())
+}
+
+/// `None` if nothing is at the path. Unlike `Path::exists`, it does not take a denied permission for absence.
+pub(crate) fn metadata(path: &Path) -> Result<Option<fs::Metadata>, Error> {
     match fs::metadata(path) {
-        Ok(_) => Ok(true),
+        Ok(metadata) => Ok(Some(metadata)),
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
-            Ok(false)
+            Ok(None)
         }
         Err(error) => Err(Error::read(path)(error)),
     }
 }
+
+#[cfg(test)]
+mod tests;

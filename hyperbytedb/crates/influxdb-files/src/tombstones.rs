@@ -6,6 +6,7 @@ use std::io::{BufRead, ErrorKind, Read};
 use flate2::bufread::MultiGzDecoder;
 
 use crate::Reason;
+use crate::fingerprint::Fingerprint;
 
 const VERSION_2: [u8; 4] = 0x1502_u32.to_be_bytes();
 const VERSION_3: [u8; 4] = 0x1503_u32.to_be_bytes();
@@ -15,14 +16,14 @@ const VERSION_4: [u8; 4] = 0x1504_u32.to_be_bytes();
 const MOST_BYTES: usize = 1 << 30;
 
 /// Ranges of time by key. They are held in memory: the key and 24 bytes for each.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Tombstones {
     keys: Vec<u8>,
     /// In the order of keys, then of starts.
     deleted: Vec<Deleted>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Deleted {
     /// The place of the key in `keys`.
     start: u32,
@@ -53,6 +54,17 @@ impl Tombstones {
             .collect()
     }
 
+    pub fn add_to(&self, fingerprint: &mut Fingerprint) {
+        for deleted in &self.deleted {
+            fingerprint.add(deleted.key(&self.keys));
+            fingerprint.add(
+                [deleted.min, deleted.max]
+                    .map(i64::to_le_bytes)
+                    .as_flattened(),
+            );
+        }
+    }
+
     fn read_file(&mut self, file: &mut impl BufRead) -> Result<(), Reason> {
         let mut version = Vec::new();
         file.take(4).read_to_end(&mut version)?;
@@ -61,6 +73,8 @@ impl Tombstones {
             Ok(VERSION_3 | VERSION_4) if file.fill_buf()?.is_empty() => Ok(()),
             // The fourth version is the third with several members.
             Ok(VERSION_3 | VERSION_4) => self.read_records(MultiGzDecoder::new(file)),
+            // The first version is text, so this is a later one with a damaged header.
+            _ if version.contains(&0) => Err(Reason::Encoding),
             // Also an empty file, which an old fault has left.
             _ => self.read_lines(version.chain(file)),
         }

@@ -3,9 +3,11 @@
 pub(crate) mod index;
 
 use std::fs::File;
+use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use crate::fingerprint::Fingerprint;
 use crate::read_ahead::ReadAhead;
 use crate::tombstones::Tombstones;
 use crate::{Damage, Reason};
@@ -16,11 +18,17 @@ const MAGIC: [u8; 5] = [0x16, 0xd1, 0x16, 0xd1, 1];
 /// Blocks above this size are allocated only after their checksum has been found right.
 const LARGE: u32 = 16 << 20;
 
+/// A fingerprint covers this many bytes of blocks, in so many samples if there are more.
+const SAMPLED_BYTES: u64 = 1 << 20;
+const SAMPLES: u64 = 16;
+
 #[derive(Debug)]
 pub(crate) struct TsmFile {
     /// How the file is called in messages.
     pub path: PathBuf,
     file: File,
+    /// In seconds since 1970.
+    modified: u64,
     blocks: ReadAhead,
     /// Where the blocks end and the index begins.
     blocks_end: u64,
@@ -29,7 +37,12 @@ pub(crate) struct TsmFile {
 }
 
 impl TsmFile {
-    pub fn new(path: PathBuf, file: File, tombstones: Tombstones) -> Result<Self, Damage> {
+    pub fn new(
+        path: PathBuf,
+        file: File,
+        modified: u64,
+        tombstones: Tombstones,
+    ) -> Result<Self, Damage> {
         let (start, end) = match index_range(&file) {
             Ok(range) => range,
             Err(reason) => return Err(Damage::of_file(path, reason)),
@@ -37,11 +50,36 @@ impl TsmFile {
         Ok(Self {
             path,
             file,
+            modified,
             blocks: ReadAhead::default(),
             blocks_end: start,
             index: Index::new(start, end),
             tombstones,
         })
+    }
+
+    /// Adds the name, the index and the tombstones, and the blocks of a small file. Reading even the checksums of a large
+    /// one would touch all of its pages. Since a TSM file never changes, samples and its modification time stand for them.
+    pub fn add_to(&self, fingerprint: &mut Fingerprint) -> io::Result<()> {
+        fingerprint.add(self.path.file_name().unwrap_or_default().as_encoded_bytes());
+        self.tombstones.add_to(fingerprint);
+        let mut ranges = vec![(self.blocks_end, self.file.metadata()?.len())];
+        if self.blocks_end <= SAMPLED_BYTES {
+            ranges.push((0, self.blocks_end));
+        } else {
+            fingerprint.add(&self.modified.to_le_bytes());
+            let starts = (0..SAMPLES).map(|sample| self.blocks_end / SAMPLES * sample);
+            ranges.extend(starts.map(|start| (start, start + SAMPLED_BYTES / SAMPLES)));
+        }
+        let mut buffer = vec![0; 1 << 16];
+        for (start, end) in ranges {
+            for offset in (start..end).step_by(buffer.len()) {
+                let length = (end - offset).min(buffer.len() as u64) as usize;
+                self.file.read_exact_at(&mut buffer[..length], offset)?;
+                fingerprint.add(&buffer[..length]);
+            }
+        }
+        Ok(())
     }
 
     /// Moves to the next key of the index. After damage there is none.
@@ -103,11 +141,36 @@ impl TsmFile {
     }
 }
 
-/// When a file was written, compared with others: its generation and its sequence, which are its name. A compaction
-/// takes the generation of the last file that it merges.
-pub(crate) fn written(path: &Path) -> Option<(u64, u64)> {
-    let (generation, sequence) = path.file_stem()?.to_str()?.split_once('-')?;
-    Some((generation.parse().ok()?, sequence.parse().ok()?))
+/// The name of a TSM file and of its tombstones, which orders files by age. Each flush of the WAL starts a generation with
+/// sequence 1. A compaction takes the generation of the last file that it merges, and the next sequence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct TsmId {
+    pub generation: u64,
+    sequence: u64,
+}
+
+impl TsmId {
+    pub const FIRST: Self = Self {
+        generation: 1,
+        sequence: 1,
+    };
+
+    pub fn parse(path: &Path) -> Option<Self> {
+        let (generation, sequence) = path.file_stem()?.to_str()?.split_once('-')?;
+        Some(Self {
+            generation: generation.parse().ok()?,
+            sequence: sequence.parse().ok()?,
+        })
+    }
+
+    pub fn is_compacted(self) -> bool {
+        self.sequence > 1
+    }
+
+    /// The level by which InfluxDB plans compactions.
+    pub fn level(self) -> u64 {
+        self.sequence.min(4)
+    }
 }
 
 /// Where the index starts and ends. The last eight bytes of the file say where it starts.

@@ -1,26 +1,35 @@
 //! `influxd backup -portable`: files whose names start with the time of the backup. `*.manifest` names the others.
 
 use std::collections::{HashMap, HashSet};
+use std::fs;
 use std::path::Path;
 
+use chrono::NaiveDateTime;
+use prost::Message;
 use serde::Deserialize;
 
-use super::{Archive, Archives};
-use crate::history::{damaged, read};
+use super::archive::{Archive, Head};
+use super::{Contents, check_same_server};
+use crate::history::{damaged, modified_at, read};
+use crate::schema::protobuf::PortableData;
 use crate::schema::{self, MetaDb};
 use crate::{Error, Unread, Why};
 
+const MANIFEST: &str = ".manifest";
+
 #[derive(Debug, Deserialize)]
 struct Manifest {
-    meta: SchemaFile,
-    /// Go writes `null` for none.
+    meta: MetaFile,
+    /// Go writes `null` for none. The attribute makes the member required nevertheless.
+    #[serde(deserialize_with = "Option::deserialize")]
     files: Option<Vec<ShardFile>>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct SchemaFile {
+struct MetaFile {
     file_name: String,
+    size: usize,
 }
 
 #[derive(Debug, Deserialize)]
@@ -29,72 +38,115 @@ struct ShardFile {
     #[serde(rename = "shardID")]
     shard_id: u64,
     file_name: String,
-    /// Before compression.
     size: u64,
-    /// InfluxDB itself always writes 0; InfluxDB Enterprise writes a time.
-    last_modified: i64,
 }
 
 pub(super) fn has_manifest(names: &[String]) -> bool {
-    names.iter().any(|name| name.ends_with(".manifest"))
+    names.iter().any(|name| name.ends_with(MANIFEST))
 }
 
 /// Reads the schema of the newest backup, and finds the archives of shards in all that are in the directory.
-pub(super) fn open(
-    directory: &Path,
-    names: &[String],
-    unread: &mut Vec<Unread>,
-) -> Result<(MetaDb, Archives), Error> {
-    let mut meta_db = None;
-    let mut files: HashMap<u64, Vec<ShardFile>> = HashMap::new();
-    let manifests = names.iter().filter(|name| name.ends_with(".manifest"));
-    for name in manifests.rev() {
-        let path = directory.join(name);
-        let manifest: Manifest = serde_json::from_slice(&read(&path)?).map_err(damaged(&path))?;
-        if meta_db.is_none() {
-            let path = directory.join(&manifest.meta.file_name);
-            meta_db = Some(schema::read_portable(&read(&path)?).map_err(damaged(&path))?);
-        }
-        for file in manifest.files.unwrap_or_default() {
-            files.entry(file.shard_id).or_default().push(file);
-        }
+pub(super) fn open(directory: &Path, names: &[String]) -> Result<Contents, Error> {
+    let manifests = names.iter().filter(|name| name.ends_with(MANIFEST));
+    let manifests = manifests.map(|name| Ok((name, read_manifest(&directory.join(name))?)));
+    let manifests: Vec<(&String, Manifest)> = manifests.collect::<Result<_, Error>>()?;
+    let Some(((newest_name, newest), older)) = manifests.split_last() else {
+        let path = directory.to_path_buf();
+        return Err(Error::NotInfluxDb { path });
+    };
+    let meta = read_meta(directory, &newest.meta)?;
+    for (_, manifest) in older {
+        check_same_server(&meta, read_meta(directory, &manifest.meta), directory)?;
     }
-    let listed = files.values().flatten().map(|file| &file.file_name);
-    let listed: HashSet<&String> = listed.collect();
-    for name in names.iter().filter(|name| name.ends_with(".tar.gz")) {
-        if !listed.contains(name) {
-            unread.push(Unread {
-                path: directory.join(name),
-                why: Why::Unlisted,
+
+    let mut archives: HashMap<u64, Vec<Archive>> = HashMap::new();
+    let mut listed = HashSet::new();
+    for (name, manifest) in &manifests {
+        let files = manifest.files.as_deref().unwrap_or_default();
+        let heads = files
+            .iter()
+            .map(|file| Head::read(&directory.join(&file.file_name)));
+        let heads: Vec<Head> = heads.collect();
+        let oldest_in_backup = heads
+            .iter()
+            .filter_map(|head| Some(head.stamp()?.modified))
+            .min();
+        let taken_at = taken_at(directory, name)?;
+        for (file, head) in files.iter().zip(heads) {
+            listed.insert(&file.file_name);
+            archives.entry(file.shard_id).or_default().push(Archive {
+                path: directory.join(&file.file_name),
+                bytes: file.size,
+                backup: (*name).clone(),
+                taken_at,
+                is_with_newest_meta: name == newest_name,
+                follows_gap: false,
+                head,
+                oldest_in_backup,
             });
         }
     }
-    let archives = files
-        .into_iter()
-        .filter_map(|(id, files)| Some((id, choose(directory, &files, unread)?)))
-        .collect();
-    Ok((meta_db.unwrap_or_default(), archives))
+    let is_unlisted = |name: &&String| name.ends_with(".tar.gz") && !listed.contains(name);
+    let unlisted = names.iter().filter(is_unlisted).map(|name| Unread {
+        path: directory.join(name),
+        why: Why::Unlisted,
+    });
+    let mut unread: Vec<Unread> = unlisted.collect();
+    unread.extend(meta.unknown_parts(&directory.join(&newest.meta.file_name)));
+    Ok(Contents {
+        meta,
+        meta_taken_at: taken_at(directory, newest_name)?,
+        archives,
+        unread,
+        warnings: Vec::new(),
+    })
 }
 
-/// Takes the archive of a shard that `influxd restore` would take: the one that was modified last, and of several the
-/// newest, which comes first.
-fn choose(directory: &Path, files: &[ShardFile], unread: &mut Vec<Unread>) -> Option<Archive> {
-    let path = |file: &ShardFile| directory.join(&file.file_name);
-    let mut tell = |file: &ShardFile, why| {
-        let path = path(file);
-        unread.push(Unread { path, why });
-    };
-    let present = files.iter().filter(|file| path(file).exists());
-    let newest = present.clone().rev().max_by_key(|file| file.last_modified);
-    let Some(newest) = newest else {
-        files.iter().for_each(|file| tell(file, Why::Missing));
-        return None;
-    };
-    for larger in present.filter(|file| file.size > newest.size) {
-        tell(larger, Why::Older);
+fn read_manifest(path: &Path) -> Result<Manifest, Error> {
+    let manifest: Manifest = serde_json::from_slice(&read(path)?).map_err(damaged(path))?;
+    let mut ids = HashSet::new();
+    if let Some(file) = manifest
+        .files
+        .iter()
+        .flatten()
+        .find(|file| !ids.insert(file.shard_id))
+    {
+        return Err(damaged(path)(format!(
+            "it lists shard {} twice",
+            file.shard_id
+        )));
     }
-    Some(Archive {
-        paths: vec![path(newest)],
-        bytes: newest.size,
-    })
+    Ok(manifest)
+}
+
+fn read_meta(directory: &Path, file: &MetaFile) -> Result<MetaDb, Error> {
+    let path = directory.join(&file.file_name);
+    let bytes = read(&path)?;
+    let data = PortableData::decode(bytes.as_slice())
+        .map_err(damaged(&path))?
+        .data;
+    if ![data.len(), bytes.len()].contains(&file.size) {
+        let reason = format!(
+            "it has {} bytes, and the manifest says {}",
+            data.len(),
+            file.size
+        );
+        return Err(damaged(&path)(reason));
+    }
+    schema::read(&data).map_err(damaged(&path))
+}
+
+/// The second in which a backup began, which is the name of its manifest unless someone has renamed it.
+fn taken_at(directory: &Path, manifest: &str) -> Result<i64, Error> {
+    let time = NaiveDateTime::parse_from_str(manifest, "%Y%m%dT%H%M%SZ.manifest");
+    if let Some(time) = time
+        .ok()
+        .and_then(|time| time.and_utc().timestamp_nanos_opt())
+    {
+        return Ok(time);
+    }
+    let path = directory.join(manifest);
+    Ok(modified_at(
+        &fs::metadata(&path).map_err(Error::read(&path))?,
+    ))
 }

@@ -1,17 +1,42 @@
-//! The messages of InfluxDB's `services/meta/internal/meta.proto`, as far as they say something here.
+//! The messages of InfluxDB's `services/meta/internal/meta.proto`. Fields that are not used are declared as
+//! well, since a field that nobody knows is the only sign of some kinds of damage.
 
 use prost::Message;
 
 #[derive(Clone, PartialEq, Message)]
 pub struct Data {
+    #[prost(uint64, required, tag = "1")]
+    pub term: u64,
     #[prost(uint64, required, tag = "2")]
     pub index: u64,
     #[prost(uint64, required, tag = "3")]
     pub cluster_id: u64,
+    #[prost(message, repeated, tag = "4")]
+    pub nodes: Vec<NodeInfo>,
     #[prost(message, repeated, tag = "5")]
     pub databases: Vec<DatabaseInfo>,
     #[prost(message, repeated, tag = "6")]
     pub users: Vec<UserInfo>,
+    #[prost(uint64, required, tag = "7")]
+    pub max_node_id: u64,
+    #[prost(uint64, required, tag = "8")]
+    pub max_shard_group_id: u64,
+    #[prost(uint64, required, tag = "9")]
+    pub max_shard_id: u64,
+    #[prost(message, repeated, tag = "10")]
+    pub data_nodes: Vec<NodeInfo>,
+    #[prost(message, repeated, tag = "11")]
+    pub meta_nodes: Vec<NodeInfo>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct NodeInfo {
+    #[prost(uint64, required, tag = "1")]
+    pub id: u64,
+    #[prost(string, required, tag = "2")]
+    pub host: String,
+    #[prost(string, optional, tag = "3")]
+    pub tcp_host: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -48,6 +73,8 @@ pub struct RetentionPolicyInfo {
 
 #[derive(Clone, PartialEq, Message)]
 pub struct ShardGroupInfo {
+    #[prost(uint64, required, tag = "1")]
+    pub id: u64,
     #[prost(int64, required, tag = "2")]
     pub start_time: i64,
     #[prost(int64, required, tag = "3")]
@@ -56,12 +83,18 @@ pub struct ShardGroupInfo {
     pub deleted_at: i64,
     #[prost(message, repeated, tag = "5")]
     pub shards: Vec<ShardInfo>,
+    #[prost(int64, optional, tag = "6")]
+    pub truncated_at: Option<i64>,
 }
 
 #[derive(Clone, PartialEq, Message)]
 pub struct ShardInfo {
     #[prost(uint64, required, tag = "1")]
     pub id: u64,
+    #[prost(uint64, repeated, packed = "false", tag = "2")]
+    pub owner_ids: Vec<u64>,
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    pub owners: Vec<Vec<u8>>,
 }
 
 #[derive(Clone, PartialEq, Message)]

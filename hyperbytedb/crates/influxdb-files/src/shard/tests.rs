@@ -35,6 +35,7 @@ impl Directories {
             start: 0,
             end: i64::MAX,
             bytes: 0,
+            has_files: true,
             place: Place::Directories {
                 data: self.0.path().join("data"),
                 wal: self.0.path().join("wal"),

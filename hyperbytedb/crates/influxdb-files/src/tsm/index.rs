@@ -2,7 +2,7 @@
 
 use std::fs::File;
 
-use super::TsmFile;
+use super::{MAGIC, TsmFile};
 use crate::read_ahead::ReadAhead;
 use crate::{Damage, FieldType, Reason};
 
@@ -48,6 +48,16 @@ pub(crate) struct Index {
     start: u64,
     next: u64,
     end: u64,
+    /// The [`weight`] of the blocks that no entry has claimed yet.
+    unclaimed: u64,
+}
+
+/// The index has no checksum, but blocks fill the file without gaps. The weights of adjacent ranges add up to that of
+/// their union, in any order, so an entry that is lost or points at another block leaves a remainder.
+fn weight(start: u64, length: u64) -> u64 {
+    let end = start.wrapping_add(length);
+    end.wrapping_mul(end)
+        .wrapping_sub(start.wrapping_mul(start))
 }
 
 impl Index {
@@ -61,6 +71,7 @@ impl Index {
             start,
             next: start,
             end,
+            unclaimed: weight(MAGIC.len() as u64, start - MAGIC.len() as u64),
         }
     }
 
@@ -78,8 +89,14 @@ impl Index {
     pub fn advance(&mut self, file: &File) -> Result<(), Reason> {
         self.field_type = None;
         self.start = std::mem::replace(&mut self.next, self.end);
+        // Taken, so that an index that ends with an error is not reported again.
+        let unclaimed = std::mem::take(&mut self.unclaimed);
         if self.start == self.end {
-            return Ok(());
+            return if unclaimed == 0 {
+                Ok(())
+            } else {
+                Err(Reason::Index)
+            };
         }
         let length = self.window.get(file, self.start, 2, self.end)?;
         let length = length
@@ -105,9 +122,12 @@ impl Index {
         if !is_ordered {
             return Err(Reason::Order);
         }
-        let entries = self.window.get(file, entries, size(held), self.end)?;
+        let entries = self.window.get(file, entries, size(count), self.end)?;
         self.entries.clear();
-        self.entries.extend(Entry::read_all(entries));
+        self.entries
+            .extend(Entry::read_all(entries).take(usize::from(held)));
+        let weights = Entry::read_all(entries).map(|entry| weight(entry.offset, entry.size.into()));
+        self.unclaimed = weights.fold(unclaimed, u64::wrapping_sub);
         (self.field_type, self.next) = (Some(field_type), next);
         Ok(())
     }

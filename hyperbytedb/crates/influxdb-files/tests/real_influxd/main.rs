@@ -1,13 +1,19 @@
 //! Writes to a real InfluxDB and reads its backups and its directories: each value must be what the server itself has
 //! answered, and there must be no other. `scripts/setup tests` installs the server.
 
+mod bit_flips;
+mod directories;
+mod increments;
+mod names;
 mod server;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 
-use influxdb_files::{Options, Reason, Rows, Source, Values, open};
+use influxdb_files::{Damage, Error, History, Options, Reason, Rows, Source, Values, open};
+use rand::SeedableRng;
+use rand::rngs::StdRng;
 use serde_json::Value;
 
 use server::Server;
@@ -151,22 +157,40 @@ fn answered(server: &Server) -> Content {
     content
 }
 
-/// All that is read from files, and how many names and strings were not UTF-8.
-fn read(path: &Path) -> (Content, usize) {
-    let history =
-        open(&Source::find(path, &Options::default()).expect("an InfluxDB")).expect("a history");
-    let (mut content, mut replaced) = (Content::new(), 0);
+/// `FUZZ_SEED` tries other cases.
+fn seeded_rng() -> StdRng {
+    let seed = std::env::var("FUZZ_SEED").map_or(1, |seed| seed.parse().expect("a number"));
+    StdRng::seed_from_u64(seed)
+}
+
+fn open_path(path: &Path) -> Result<History, Error> {
+    open(&Source::find(path, &Options::default())?)
+}
+
+fn read_history(history: &History) -> Result<(Content, Vec<Damage>), Error> {
+    let (mut content, mut damages) = (Content::new(), Vec::new());
     for shard in &history.shards {
-        for piece in shard.read().expect("a shard") {
-            match piece.map_err(|damage| (damage.reason, damage)) {
+        for piece in shard.read()? {
+            match piece {
                 Ok(rows) => add(&mut content, [&shard.database, &shard.policy], rows),
-                Err((Reason::Name, _)) => replaced += 1,
-                Err((Reason::Text(count), _)) => replaced += count,
-                Err((_, damage)) => panic!("{damage}"),
+                Err(damage) => damages.push(damage),
             }
         }
     }
-    (content, replaced)
+    Ok((content, damages))
+}
+
+/// All that is read from intact files, and how many names and strings were not UTF-8.
+fn read(path: &Path) -> (Content, usize) {
+    let history = open_path(path).expect("a history");
+    assert_eq!(history.unread, []);
+    let (content, damages) = read_history(&history).expect("readable shards");
+    let replaced = damages.iter().map(|damage| match damage.reason {
+        Reason::Name => 1,
+        Reason::Text(count) => count,
+        _ => panic!("{damage}"),
+    });
+    (content, replaced.sum())
 }
 
 fn add(content: &mut Content, [database, policy]: [&String; 2], rows: Rows) {

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use chrono::Utc;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -136,6 +137,9 @@ impl Server {
     /// Makes a backup in a directory, which may have others, and returns its path.
     pub fn backup(&self, name: &str, arguments: &[&str]) -> PathBuf {
         let path = self.directory.path().join(name);
+        // A portable backup overwrites one of the same second.
+        let manifest = || Utc::now().format("%Y%m%dT%H%M%SZ.manifest").to_string();
+        wait_until(|| !path.join(manifest()).exists());
         let mut command = Command::new("influxd");
         command.args(["backup", "-host", &self.rpc]).args(arguments);
         let output = command.arg(&path).output().expect("influxd runs");
@@ -160,6 +164,27 @@ impl Server {
     }
 }
 
+pub fn wait_until(mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while !condition() {
+        assert!(Instant::now() < deadline, "the condition never came true");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+/// All files below a path, sorted. A running server may remove some meanwhile.
+pub fn files_below(path: &Path) -> Vec<PathBuf> {
+    let Ok(entries) = fs::read_dir(path) else {
+        return vec![path.to_path_buf()];
+    };
+    let mut files: Vec<PathBuf> = entries
+        .flatten()
+        .flat_map(|entry| files_below(&entry.path()))
+        .collect();
+    files.sort();
+    files
+}
+
 fn configuration(directory: &Path, http: &str, rpc: &str) -> String {
     let directory = directory.display();
     format!(
@@ -171,6 +196,8 @@ bind-address = \"{rpc}\"
   dir = \"{directory}/data\"
   wal-dir = \"{directory}/wal\"
   query-log-enabled = false
+[shard-precreation]
+  check-interval = \"50ms\"
 [monitor]
   store-enabled = false
 [subscriber]
@@ -186,7 +213,6 @@ bind-address = \"{rpc}\"
 
 /// Two free addresses on this machine, since InfluxDB cannot tell which port it has taken.
 fn free_addresses() -> [String; 2] {
-    let addresses = (18_100..18_120).map(|port| format!("127.0.0.1:{port}"));
-    let mut free = addresses.filter(|address| TcpListener::bind(address).is_ok());
-    [(); 2].map(|()| free.next().expect("a free port"))
+    let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
+    listeners.map(|listener| listener.local_addr().expect("an address").to_string())
 }

@@ -1,0 +1,313 @@
+//! The archive of a shard in one backup: a tar file of TSM files and tombstones, compressed if the backup is portable.
+//!
+//! TSM files need random access, so they are unpacked. The unpacked files have no names, so that nothing is left behind,
+//! however the process ends.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
+use std::path::{Path, PathBuf};
+
+use flate2::bufread::GzDecoder;
+
+use crate::tombstones::Tombstones;
+use crate::tsm::{TsmFile, TsmId};
+use crate::{Damage, Error, Reason};
+
+/// The unit of a tar file. Each member has a header of this size, and two of zeros end the file.
+const TAR_BLOCK: u64 = 512;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Archive {
+    pub path: PathBuf,
+    /// The size before compression. The manifest of InfluxDB Enterprise may have that of the file instead.
+    pub bytes: u64,
+    /// The same for archives that were made with the same options.
+    pub backup: String,
+    /// In nanoseconds since 1970.
+    pub taken_at: i64,
+    pub is_with_newest_meta: bool,
+    /// Whether its number shows that the previous archive of the shard has been removed.
+    pub follows_gap: bool,
+    pub head: Head,
+    /// The modification time of the oldest file known to be in the same backup. `-since` left out no later one.
+    pub oldest_in_backup: Option<u64>,
+}
+
+/// How an archive begins. Its members are in the order of their names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Head {
+    Empty,
+    Tsm(Stamp),
+    /// With tombstones for a TSM file that it does not have, which only `-since` brings about.
+    Tombstones,
+    /// Unpacking will tell why.
+    Unreadable,
+}
+
+/// Identifies a TSM file across backups.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Stamp {
+    pub id: TsmId,
+    /// In seconds since 1970.
+    pub modified: u64,
+    pub bytes: u64,
+}
+
+/// An unpacked TSM file.
+#[derive(Debug)]
+pub(super) struct Member {
+    /// For messages.
+    pub path: PathBuf,
+    pub stamp: Stamp,
+    pub file: File,
+    pub tombstones: Tombstones,
+}
+
+impl Member {
+    pub fn into_tsm(self) -> Result<TsmFile, Damage> {
+        TsmFile::new(self.path, self.file, self.stamp.modified, self.tombstones)
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Unpacked {
+    /// Without their tombstones.
+    pub tsm: BTreeMap<TsmId, Member>,
+    pub tombstones: BTreeMap<TsmId, (PathBuf, Tombstones)>,
+    pub damages: Vec<Damage>,
+}
+
+/// Why unpacking stopped.
+enum Failure {
+    Tar(io::Error),
+    Scratch(io::Error),
+    /// The directory that a member is in.
+    OtherShard(PathBuf),
+}
+
+impl From<io::Error> for Failure {
+    fn from(error: io::Error) -> Self {
+        Self::Tar(error)
+    }
+}
+
+impl Head {
+    pub fn read(path: &Path) -> Self {
+        Self::try_read(path).unwrap_or(Self::Unreadable)
+    }
+
+    fn try_read(path: &Path) -> io::Result<Self> {
+        let mut tar = tar::Archive::new(Stream::open(path)?);
+        let mut tombstones_for = None;
+        for entry in tar.entries()? {
+            let entry = entry?;
+            let name = entry.path()?;
+            let Some(id) = TsmId::parse(&name) else {
+                continue;
+            };
+            if *tombstones_for.get_or_insert(id) != id {
+                break;
+            }
+            if name.extension().is_some_and(|kind| kind == "tsm") {
+                return Ok(Self::Tsm(stamp(id, &entry)?));
+            }
+        }
+        if tombstones_for.is_some() {
+            return Ok(Self::Tombstones);
+        }
+        tar.into_inner().read_tar_end()?;
+        Ok(Self::Empty)
+    }
+
+    pub fn stamp(self) -> Option<Stamp> {
+        match self {
+            Self::Tsm(stamp) => Some(stamp),
+            _ => None,
+        }
+    }
+}
+
+impl Archive {
+    /// Whether the first TSM file is all that the archive has.
+    pub fn has_one_file(&self) -> bool {
+        let size = |stamp: Stamp| stamp.bytes.div_ceil(TAR_BLOCK) + 3;
+        self.head.stamp().map(size) == Some(self.bytes / TAR_BLOCK)
+    }
+
+    /// Unpacks the files of the shard `DATABASE/POLICY/ID`.
+    ///
+    /// The names of series have no checksum but that of gzip, so nothing of a compressed archive is used unless all of it
+    /// is intact. Of a plain one the files before the damage are.
+    pub(super) fn unpack(&self, shard: &Path, scratch: &Path) -> Result<Unpacked, Error> {
+        let path = self.path.clone();
+        let stream = Stream::open(&path).map_err(|error| match error.kind() {
+            ErrorKind::NotFound => Error::ArchiveMissing { path: path.clone() },
+            _ => Error::read(&path)(error),
+        })?;
+        let mut tar = tar::Archive::new(stream);
+        let (mut unpacked, mut offset) = (Unpacked::default(), 0);
+        let result = tar.entries().map_err(Failure::Tar).and_then(|mut entries| {
+            entries.try_for_each(|entry| {
+                let mut entry = entry?;
+                offset = entry.raw_header_position();
+                unpacked.add(&mut entry, &path, shard, scratch)
+            })
+        });
+        let mut stream = tar.into_inner();
+        let reason = match result.and_then(|()| Ok(stream.read_tar_end()?)) {
+            Ok(()) if [stream.position, stream.file_bytes].contains(&self.bytes) => {
+                return Ok(unpacked);
+            }
+            Ok(()) => format!(
+                "it has {} bytes, and the manifest says {}",
+                stream.position, self.bytes
+            ),
+            Err(Failure::Tar(error))
+                if !stream.is_compressed && stream.file_bytes == self.bytes =>
+            {
+                let damage = Damage::of_file(path, tar_reason(error));
+                unpacked.damages.push(Damage { offset, ..damage });
+                return Ok(unpacked);
+            }
+            Err(Failure::Tar(error)) => error.to_string().escape_debug().to_string(),
+            Err(Failure::OtherShard(other)) => format!("it holds {other:?} instead of {shard:?}"),
+            Err(Failure::Scratch(source)) => {
+                return Err(Error::Unpack {
+                    archive: path,
+                    scratch: scratch.to_path_buf(),
+                    source,
+                });
+            }
+        };
+        Err(Error::ArchiveDamaged { path, reason })
+    }
+}
+
+fn tar_reason(error: io::Error) -> Reason {
+    match error.kind() {
+        ErrorKind::Other | ErrorKind::InvalidData => Reason::Tar,
+        _ => error.into(),
+    }
+}
+
+impl Unpacked {
+    fn add(
+        &mut self,
+        entry: &mut tar::Entry<'_, Stream>,
+        archive: &Path,
+        shard: &Path,
+        scratch: &Path,
+    ) -> Result<(), Failure> {
+        let name = entry.path()?.into_owned();
+        let Ok(name) = name.strip_prefix(shard) else {
+            let directory = name.parent().unwrap_or(&name);
+            return Err(Failure::OtherShard(directory.to_path_buf()));
+        };
+        let path = archive.join(name);
+        match (
+            TsmId::parse(name),
+            name.extension().and_then(|kind| kind.to_str()),
+        ) {
+            (Some(id), Some("tsm")) => {
+                let file = tempfile::tempfile_in(scratch).map_err(Failure::Scratch)?;
+                copy(entry, &file)?;
+                let member = Member {
+                    path,
+                    stamp: stamp(id, entry)?,
+                    file,
+                    tombstones: Tombstones::default(),
+                };
+                self.tsm.insert(id, member);
+            }
+            (Some(id), Some("tombstone")) => {
+                let (tombstones, reason) = Tombstones::read(BufReader::new(entry));
+                let damage = |reason| Damage::of_file(path.clone(), reason);
+                self.damages.extend(reason.map(damage));
+                self.tombstones.insert(id, (path, tombstones));
+            }
+            // Indexes, which hold no points.
+            _ if name.starts_with("index")
+                || name.file_stem().is_some_and(|stem| stem == "fields") => {}
+            _ => self
+                .damages
+                .push(Damage::of_file(path, Reason::UnknownFile)),
+        }
+        Ok(())
+    }
+}
+
+fn stamp(id: TsmId, entry: &tar::Entry<'_, Stream>) -> io::Result<Stamp> {
+    Ok(Stamp {
+        id,
+        modified: entry.header().mtime()?,
+        bytes: entry.size(),
+    })
+}
+
+fn copy(entry: &mut tar::Entry<'_, Stream>, mut file: &File) -> Result<(), Failure> {
+    let mut buffer = vec![0; 1 << 16];
+    let mut missing = entry.size();
+    while missing > 0 {
+        let count = entry.read(&mut buffer)?;
+        if count == 0 {
+            return Err(Failure::Tar(ErrorKind::UnexpectedEof.into()));
+        }
+        file.write_all(&buffer[..count]).map_err(Failure::Scratch)?;
+        missing = missing.saturating_sub(count as u64);
+    }
+    Ok(())
+}
+
+/// The bytes of a tar file, decompressed where needed.
+struct Stream {
+    reader: Box<dyn Read>,
+    is_compressed: bool,
+    file_bytes: u64,
+    position: u64,
+}
+
+impl Stream {
+    fn open(path: &Path) -> io::Result<Self> {
+        let file = File::open(path)?;
+        let file_bytes = file.metadata()?.len();
+        let mut file = BufReader::with_capacity(1 << 16, file);
+        let is_compressed = file.fill_buf()?.starts_with(&[0x1f, 0x8b]);
+        let reader: Box<dyn Read> = if is_compressed {
+            Box::new(GzDecoder::new(file))
+        } else {
+            Box::new(file)
+        };
+        Ok(Self {
+            reader,
+            is_compressed,
+            file_bytes,
+            position: 0,
+        })
+    }
+
+    /// Reads what follows the first block of zeros. The tar library stops there, before gzip has compared its checksum
+    /// and length, and it also takes a file that is cut off between two members for whole.
+    fn read_tar_end(&mut self) -> io::Result<()> {
+        let start = self.position;
+        for byte in BufReader::new(&mut *self).bytes() {
+            if byte? != 0 {
+                return Err(io::Error::other(
+                    "there is data after the end of the tar file",
+                ));
+            }
+        }
+        if self.position - start < TAR_BLOCK {
+            return Err(ErrorKind::UnexpectedEof.into());
+        }
+        Ok(())
+    }
+}
+
+impl Read for Stream {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.reader.read(buffer)?;
+        self.position += count as u64;
+        Ok(count)
+    }
+}

@@ -1,0 +1,91 @@
+//! Finds shards whose oldest archive may be only a part of them.
+//!
+//! A shard's first TSM file has generation 1, and only a compaction or the deletion of all its points removes it. So an
+//! archive that is empty, or that begins with a later file which no compaction wrote, has a gap. Either points were
+//! deleted, or `-since`, `-start` or `-end` left them out, and the archive looks the same in both cases.
+//!
+//! The other shards of the backup decide. `-since` leaves out the oldest files, and `-start` and `-end` the shards at
+//! either end of time. A backup counts as full only if none of its gaps could have come about that way. Otherwise all of
+//! them are reported, because taking a part for the whole would delete points at the destination.
+
+use std::collections::{HashMap, HashSet};
+
+use super::archive::{Archive, Head};
+use crate::schema::KnownShard;
+use crate::tsm::TsmId;
+
+/// Sets of shard IDs.
+#[derive(Debug, Default)]
+pub(super) struct Doubts {
+    /// Shards whose oldest archive has a gap that deletes do not explain.
+    pub lacks_base: HashSet<u64>,
+    /// All shards of a backup with such a gap.
+    pub partial: HashSet<u64>,
+}
+
+pub(super) fn assess(shards: &[&KnownShard], archives: &HashMap<u64, Vec<Archive>>) -> Doubts {
+    let mut backups: HashMap<&str, Vec<(&KnownShard, Head)>> = HashMap::new();
+    for shard in shards {
+        let Some(archives) = archives.get(&shard.id) else {
+            continue;
+        };
+        let whole = archives
+            .iter()
+            .rfind(|archive| has_first_file(archive.head));
+        if let Some(base) = whole.or(archives.first()) {
+            backups
+                .entry(&base.backup)
+                .or_default()
+                .push((shard, base.head));
+        }
+    }
+    let mut doubts = Doubts::default();
+    for backup in backups.values() {
+        let gaps = backup.iter().filter(|(_, head)| has_gap(*head));
+        if !gaps
+            .clone()
+            .all(|(shard, head)| is_deletion(shard, *head, backup))
+        {
+            doubts.lacks_base.extend(gaps.map(|(shard, _)| shard.id));
+            doubts
+                .partial
+                .extend(backup.iter().map(|(shard, _)| shard.id));
+        }
+    }
+    doubts
+}
+
+/// Whether an archive has the first file that its shard ever had. `-since` then left out nothing.
+pub(super) fn has_first_file(head: Head) -> bool {
+    head.stamp().is_some_and(|stamp| stamp.id == TsmId::FIRST)
+}
+
+fn has_gap(head: Head) -> bool {
+    match head {
+        Head::Empty | Head::Tombstones => true,
+        Head::Tsm(stamp) => !stamp.id.is_compacted() && stamp.id.generation > 1,
+        Head::Unreadable => false,
+    }
+}
+
+/// Whether the rest of a backup shows that no option caused the gap of a shard.
+fn is_deletion(shard: &KnownShard, head: Head, backup: &[(&KnownShard, Head)]) -> bool {
+    let others = || {
+        backup
+            .iter()
+            .filter_map(|(other, head)| Some((other, head.stamp()?)))
+    };
+    let reaches_back = others().any(|(other, stamp)| {
+        let is_older = i128::from(stamp.modified) * 1_000_000_000 < i128::from(shard.start);
+        other.id < shard.id && (stamp.id == TsmId::FIRST || is_older)
+    });
+    let is_surrounded = || {
+        others().any(|(other, _)| other.start < shard.start)
+            && others().any(|(other, _)| other.start > shard.start)
+    };
+    match head {
+        Head::Tombstones => false,
+        Head::Empty => reaches_back && is_surrounded(),
+        _ => reaches_back,
+    }
+}

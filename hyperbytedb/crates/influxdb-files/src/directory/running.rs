@@ -1,0 +1,54 @@
+//! Finds a running InfluxDB by its open files. It takes no lock, but keeps its TSM files, WAL segments and series files
+//! open. Only Linux shows them, and only to the server's user and to root.
+
+use std::collections::HashMap;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+/// A device and an inode. Paths would differ if the server runs in a container.
+type FileId = (u64, u64);
+
+/// Files lie at `DATABASE/POLICY/SHARD/FILE` and `DATABASE/_series/PARTITION/FILE`.
+const DEPTH: usize = 4;
+
+/// The process ID of an `influxd` that has a file below one of `directories` open.
+pub(super) fn find_server(directories: &[&Path]) -> Option<u32> {
+    let open = open_files();
+    if open.is_empty() {
+        return None;
+    }
+    let mut directories = directories.iter();
+    directories.find_map(|directory| find_owner(directory, DEPTH, &open))
+}
+
+fn open_files() -> HashMap<FileId, u32> {
+    let mut open = HashMap::new();
+    for process in entries(Path::new("/proc")) {
+        let Ok(id) = process.file_name().to_string_lossy().parse::<u32>() else {
+            continue;
+        };
+        let name = fs::read_to_string(process.path().join("comm"));
+        if name.is_ok_and(|name| name.starts_with("influxd")) {
+            let files = entries(&process.path().join("fd"));
+            open.extend(files.filter_map(|file| Some((file_id(&file.path())?, id))));
+        }
+    }
+    open
+}
+
+fn find_owner(path: &Path, depth: usize, open: &HashMap<FileId, u32>) -> Option<u32> {
+    if depth == 0 {
+        return open.get(&file_id(path)?).copied();
+    }
+    entries(path).find_map(|entry| find_owner(&entry.path(), depth - 1, open))
+}
+
+fn file_id(path: &Path) -> Option<FileId> {
+    let metadata = fs::metadata(path).ok()?;
+    Some((metadata.dev(), metadata.ino()))
+}
+
+fn entries(path: &Path) -> impl Iterator<Item = fs::DirEntry> + use<> {
+    fs::read_dir(path).into_iter().flatten().flatten()
+}

@@ -1,0 +1,187 @@
+use std::time::{Duration, UNIX_EPOCH};
+
+use prost::Message;
+
+use super::*;
+use crate::fixtures::{self, DAY, Directory, SECOND, meta, tsm};
+use crate::{Values, encode};
+
+const TSM: &str = "data/db/autogen/1/000000001-000000001.tsm";
+const WAL: &str = "wal/db/autogen/1/_00001.wal";
+
+/// A server with these shards in `meta.db`, of which the first has a TSM file.
+fn server(shards: &[u64]) -> Directory {
+    let directory = Directory::new();
+    directory.write("meta/meta.db", meta(&[("db", shards)]).encode_to_vec());
+    directory.write(TSM, tsm(1, &[1])).write(WAL, "");
+    directory
+}
+
+fn wal_entry(value: i64) -> Vec<u8> {
+    encode::log_write("m#!~#v", &[DAY + value % 10], &Values::Integer(vec![value]))
+}
+
+fn set_modified(directory: &Directory, name: &str, time: i64) {
+    let time = UNIX_EPOCH + Duration::from_nanos(time as u64);
+    File::open(directory.path(name))
+        .unwrap()
+        .set_modified(time)
+        .unwrap();
+}
+
+#[test]
+fn empty_shards_are_listed_and_dropped_ones_are_no_loss() {
+    let directory = server(&[]);
+    let mut data = meta(&[("db", &[1, 2, 3])]);
+    data.databases[0].policies[0].shard_groups[2].deleted_at = i64::MAX;
+    directory.write("meta/meta.db", data.encode_to_vec());
+    directory
+        .write("data/db/_series/00/0000", "")
+        .write("wal/db/autogen/2/_00001.wal", "");
+    for id in [2, 3, 4] {
+        directory.write(&format!("data/db/autogen/{id}/fields.idx"), "");
+    }
+    let history = directory.open();
+    let shards: Vec<_> = history.shards.iter().map(fixtures::read).collect();
+    assert_eq!(shards, [(vec![1], vec![]), (vec![], vec![])]);
+    let reasons: Vec<_> = history
+        .unread
+        .iter()
+        .map(|unread| (unread.why, unread.is_loss()))
+        .collect();
+    assert_eq!(reasons, [(Why::Expired, false), (Why::Unknown, false)]);
+    assert!(history.is_complete("db", "autogen") && history.warnings.is_empty());
+}
+
+#[test]
+fn shard_newer_than_meta_is_a_loss() {
+    let history = server(&[1])
+        .write("data/db/autogen/10/fields.idx", "")
+        .open();
+    assert!(history.unread[0].is_loss() && !history.is_complete("db", "autogen"));
+}
+
+#[test]
+fn partly_missing_shard_yields_damage_and_the_rest() {
+    let bad = "data/db/autogen/1/000000002-000000001.tsm.bad";
+    for (name, reason, values) in [
+        ("wal/db/autogen/1", Reason::WalMissing, vec![1]),
+        ("data/db/autogen/1", Reason::DataMissing, vec![2]),
+        (bad, Reason::Quarantined, vec![1, 2]),
+    ] {
+        let directory = server(&[1]);
+        directory.write(WAL, wal_entry(2));
+        if name == bad {
+            directory.write(bad, "?");
+        } else {
+            fs::remove_dir_all(directory.path(name)).unwrap();
+        }
+        let damage = Damage::of_file(directory.path(name), reason);
+        assert_eq!(
+            fixtures::read(&directory.open().shards[0]),
+            (values, vec![damage])
+        );
+    }
+}
+
+#[test]
+fn shard_with_nothing_readable_is_an_error() {
+    let directory = server(&[1, 2, 3, 4, 5]);
+    directory
+        .write("data/db/autogen/3", "b1")
+        .write("data/db/autogen/4/fields.idx", "");
+    std::os::unix::fs::symlink("unmounted", directory.path("data/db/autogen/5")).unwrap();
+    let shards = directory.open().shards;
+    let error = |index: usize| shards[index].read().unwrap_err();
+    assert!(!shards[1].has_files && matches!(error(1), Error::ShardMissing { id: 2, .. }));
+    assert!(matches!(error(2), Error::OldFormat { .. }));
+    assert!(matches!(error(3), Error::Missing { path } if path.ends_with("wal/db/autogen/4")));
+    assert!(matches!(error(4), Error::Missing { path } if path.ends_with("data/db/autogen/5")));
+
+    fs::remove_dir_all(directory.path("wal")).unwrap();
+    assert!(matches!(directory.try_open(), Err(Error::Missing { path }) if path.ends_with("wal")));
+}
+
+#[test]
+fn shard_without_directories_is_empty_only_if_it_was_precreated() {
+    let precreated_at = 2 * DAY - 600 * SECOND;
+    for (shards, meta_time, parent_time, is_empty) in [
+        ([1, 2], precreated_at, DAY, true),
+        ([1, 2], 9 * DAY, DAY, true),
+        // Directories were added or removed after the group began, or after it was created.
+        ([1, 2], 9 * DAY, 2 * DAY, false),
+        ([1, 2], precreated_at, precreated_at + 1, false),
+        // Only a write creates a group so early, or after a gap.
+        ([1, 2], DAY + 1, DAY, false),
+        ([1, 3], 9 * DAY, DAY, false),
+    ] {
+        let directory = server(&shards);
+        set_modified(&directory, "meta/meta.db", meta_time);
+        set_modified(&directory, "data/db/autogen", parent_time);
+        set_modified(&directory, "wal/db/autogen", parent_time);
+        let shard = directory.open().shards.remove(1);
+        assert!(!shard.has_files);
+        let pieces = shard.read().map(Iterator::count).ok();
+        assert_eq!(
+            pieces,
+            is_empty.then_some(0),
+            "{shards:?} {meta_time} {parent_time}"
+        );
+    }
+}
+
+#[test]
+fn points_outside_of_their_shard_are_reported() {
+    let directory = server(&[1]);
+    let (values, damages) = fixtures::read(&directory.write(TSM, tsm(2, &[1])).open().shards[0]);
+    assert_eq!((values, damages[0].reason), (vec![1], Reason::OutsideShard));
+}
+
+#[test]
+fn fingerprint_changes_with_anything_that_changes_points() {
+    let fingerprint =
+        |directory: &Directory| directory.open().shards[0].read().unwrap().fingerprint();
+    let original = fingerprint(&server(&[1]));
+    assert_eq!(
+        original,
+        fingerprint(server(&[1]).write("wal/db/autogen/1/_00002.wal", ""))
+    );
+    let tombstone = TSM.replace("tsm", "tombstone");
+    let mut seen = HashSet::from([original]);
+    for (name, content) in [
+        (TSM, tsm(1, &[11])),
+        (WAL, wal_entry(11)),
+        (WAL, wal_entry(21)),
+        (&tombstone, encode::tombstones(&[("m#!~#v", 0, DAY)])),
+        (&tombstone, encode::tombstones(&[("m#!~#v", 0, 2 * DAY)])),
+        (&format!("{TSM}.bad"), Vec::new()),
+    ] {
+        assert!(
+            seen.insert(fingerprint(server(&[1]).write(name, content))),
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn fingerprint_of_a_large_file_includes_its_modification_time() {
+    let times: Vec<i64> = (DAY..DAY + 200_000).collect();
+    let noise = |time: &i64| time.wrapping_pow(5);
+    let block = |times| {
+        (
+            "m#!~#v",
+            times,
+            Values::Integer(<[i64]>::iter(times).map(noise).collect()),
+        )
+    };
+    let directory = server(&[1]);
+    directory.write(
+        TSM,
+        encode::tsm(&times.chunks(1000).map(block).collect::<Vec<_>>()),
+    );
+    let [first, same, other] = [DAY, DAY, DAY + SECOND].map(|time| {
+        set_modified(&directory, TSM, time);
+        directory.open().shards[0].read().unwrap().fingerprint()
+    });
+    assert!(first == same && first != other);
+}

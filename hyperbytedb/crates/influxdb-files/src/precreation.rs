@@ -1,0 +1,30 @@
+//! Tells shards that were never written to from shards whose files are lost.
+//!
+//! InfluxDB creates the directories of a shard with its first point. But half an hour before the latest shard group of a
+//! retention policy ends, it adds the next one to `meta.db`, even if nobody writes any more. Nothing records that a group
+//! was made this way, so a shard without files counts as never written only if it fits precreation in every respect.
+
+use crate::schema::KnownShard;
+
+/// The default of `[shard-precreation] advance-period`, in nanoseconds. With a longer one, fewer shards are recognized.
+const ADVANCE_PERIOD: i64 = 30 * 60 * 1_000_000_000;
+
+/// What the files say about a retention policy. Times are in nanoseconds since 1970.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Evidence {
+    /// When `meta.db` was last changed, or a later time.
+    pub meta_changed_at: i64,
+    /// When a shard of the policy last gained or lost its directories, or a later time.
+    pub shards_changed_at: i64,
+    /// The highest ID among the shards of the policy that have files.
+    pub last_written_id: Option<u64>,
+}
+
+pub(crate) fn was_never_written(shard: &KnownShard, evidence: Evidence) -> bool {
+    shard.continues_previous
+        && evidence.last_written_id < Some(shard.id)
+        // A group further ahead was created by a point with a time in the future.
+        && shard.start <= evidence.meta_changed_at.saturating_add(ADVANCE_PERIOD)
+        && evidence.shards_changed_at < shard.start
+        && evidence.shards_changed_at <= evidence.meta_changed_at
+}

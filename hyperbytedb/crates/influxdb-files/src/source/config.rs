@@ -1,0 +1,72 @@
+//! The three directories in an influxdb.conf.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::{Error, Options, Source};
+
+/// Anything larger is another kind of file, such as an archive.
+const MAX_BYTES: u64 = 1 << 20;
+
+#[derive(Debug)]
+pub(super) struct Config {
+    path: PathBuf,
+    meta: Option<PathBuf>,
+    data: Option<PathBuf>,
+    wal: Option<PathBuf>,
+}
+
+impl Config {
+    /// Relative directories are taken from the file's directory, since that of the server is not known.
+    pub fn read(path: &Path) -> Result<Self, Error> {
+        if fs::metadata(path).map_err(Error::read(path))?.len() > MAX_BYTES {
+            return Err(invalid(path, "it is too large".to_string()));
+        }
+        let bytes = fs::read(path).map_err(Error::read(path))?;
+        let text = String::from_utf8_lossy(&bytes);
+        // Only the message: the whole error quotes the line, which may hold a secret.
+        let table: toml::Table = toml::from_str(text.trim_start_matches('\u{feff}'))
+            .map_err(|error| invalid(path, error.message().trim().to_string()))?;
+        let directory = |section: &str, key: &str| {
+            Some(path.parent()?.join(table.get(section)?.get(key)?.as_str()?))
+        };
+        Ok(Self {
+            path: path.to_path_buf(),
+            meta: directory("meta", "dir"),
+            data: directory("data", "dir"),
+            wal: directory("data", "wal-dir"),
+        })
+    }
+
+    /// Reads a file whose `[meta] dir` or `[data] dir` must be one of `directories`.
+    pub fn read_for(path: &Path, directories: &[PathBuf]) -> Result<Self, Error> {
+        let config = Self::read(path)?;
+        let resolve = |path: &PathBuf| fs::canonicalize(path).ok();
+        let directories: Vec<PathBuf> = directories.iter().filter_map(resolve).collect();
+        let mut named = config.meta.iter().chain(&config.data).filter_map(resolve);
+        if named.any(|directory| directories.contains(&directory)) {
+            return Ok(config);
+        }
+        let reason = "neither its [meta] dir nor its [data] dir is the directory to be read";
+        Err(invalid(path, reason.to_string()))
+    }
+
+    /// Directories that the file does not name are looked for in `root`.
+    pub fn into_source(self, root: Option<&Path>, options: &Options) -> Result<Source, Error> {
+        let choose = |named: Option<PathBuf>, name: &str, key: &str| {
+            let directory = named.or_else(|| Some(root?.join(name)));
+            directory.ok_or_else(|| invalid(&self.path, format!("it does not set {key}")))
+        };
+        let wal = options.wal_dir.clone().or(self.wal);
+        Ok(Source::Directories {
+            meta: choose(self.meta, "meta", "[meta] dir")?,
+            data: choose(self.data, "data", "[data] dir")?,
+            wal: choose(wal, "wal", "[data] wal-dir")?,
+        })
+    }
+}
+
+fn invalid(path: &Path, reason: String) -> Error {
+    let path = path.to_path_buf();
+    Error::Config { path, reason }
+}

@@ -1,0 +1,139 @@
+use super::*;
+use crate::fixtures::Directory;
+
+fn config(directory: &Directory, [meta, data, wal]: [&str; 3]) -> String {
+    let [meta, data, wal] = [meta, data, wal].map(|name| directory.path(name));
+    format!("[meta]\n dir = {meta:?}\n[data]\n dir = {data:?}\n wal-dir = {wal:?}\n[[udp]]\n")
+}
+
+fn directories(directory: &Directory, names: [&str; 3]) -> Source {
+    let [meta, data, wal] = names.map(|name| directory.path(name));
+    Source::Directories { meta, data, wal }
+}
+
+fn find(directory: &Directory, name: &str) -> Result<Source, Error> {
+    Source::find(&directory.path(name), &Options::default())
+}
+
+#[test]
+fn root_is_found_from_its_three_directories_only() {
+    let directory = Directory::new();
+    for name in ["meta/meta.db", "data/x", "wal/x", "backup/x"] {
+        directory.write(name, "");
+    }
+    for name in ["", "data", "meta", "wal"] {
+        let expected = directories(&directory, ["meta", "data", "wal"]);
+        assert_eq!(find(&directory, name).unwrap(), expected);
+    }
+    let error = find(&directory, "backup").unwrap_err();
+    assert!(matches!(error, Error::NotInfluxDb { .. }), "{error}");
+}
+
+#[test]
+fn config_names_the_directories_and_the_option_overrides_it() {
+    let directory = Directory::new();
+    let names = ["lib/meta", "disk", "ssd"];
+    directory.write("lib/meta/meta.db", "").write("disk/x", "");
+    directory.write("influxdb.conf", config(&directory, names));
+    for name in ["lib", "disk", "influxdb.conf"] {
+        assert_eq!(
+            find(&directory, name).unwrap(),
+            directories(&directory, names)
+        );
+    }
+    fs::rename(
+        directory.path("influxdb.conf"),
+        directory.path("other.conf"),
+    )
+    .unwrap();
+    let options = Options {
+        config: Some(directory.path("other.conf")),
+        wal_dir: Some(directory.path("moved")),
+        scratch: None,
+    };
+    let source = Source::find(&directory.path("lib"), &options).unwrap();
+    assert_eq!(
+        source,
+        directories(&directory, ["lib/meta", "disk", "moved"])
+    );
+}
+
+#[test]
+fn config_of_the_original_is_not_applied_to_a_copy() {
+    let directory = Directory::new();
+    directory
+        .write("meta/meta.db", "")
+        .write("copy/meta/meta.db", "");
+    directory.write(
+        "copy/influxdb.conf",
+        config(&directory, ["meta", "data", "wal"]),
+    );
+    let expected = directories(&directory, ["copy/meta", "copy/data", "copy/wal"]);
+    assert_eq!(find(&directory, "copy").unwrap(), expected);
+    let options = Options {
+        config: Some(directory.path("copy/influxdb.conf")),
+        ..Options::default()
+    };
+    let error = Source::find(&directory.path("copy"), &options).unwrap_err();
+    assert!(matches!(error, Error::Config { .. }), "{error}");
+}
+
+#[test]
+fn invalid_config_is_refused_without_quoting_it() {
+    let directory = Directory::new();
+    for content in ["shared-secret = \"hunter2", "[meta]\ndir = \"meta\""] {
+        let error = find(directory.write("x.conf", content), "x.conf").unwrap_err();
+        assert!(matches!(error, Error::Config { .. }), "{error}");
+        assert!(!error.to_string().contains("hunter2"));
+    }
+}
+
+#[test]
+fn backup_refuses_options_for_directories() {
+    let directory = Directory::new();
+    directory.write("meta.00", "");
+    let path = Some(directory.path(""));
+    for (wal_dir, config) in [(path.clone(), None), (None, path)] {
+        let options = Options {
+            wal_dir,
+            config,
+            scratch: None,
+        };
+        let error = Source::find(&directory.path(""), &options).unwrap_err();
+        assert!(matches!(error, Error::UnusedOption { .. }), "{error}");
+    }
+}
+
+#[test]
+fn later_versions_are_refused_by_name() {
+    let v2 = ["influxd.bolt", "engine/data/0a1b/autogen/1/fields.idx"];
+    let v3 = [
+        "node0/catalog/00000000000000000001.catalog",
+        "node0/wal/00000000001.wal",
+    ];
+    for (files, name, expected) in [
+        (v2, "", 2),
+        (v2, "engine", 2),
+        (v2, "engine/data", 2),
+        (
+            ["20240101T000000Z.manifest", "20240101T000000Z.bolt.gz"],
+            "",
+            2,
+        ),
+        (
+            ["20210101T000000Z.manifest", "20210101T000000Z.bolt"],
+            "",
+            2,
+        ),
+        (v3, "", 3),
+        (v3, "node0", 3),
+    ] {
+        let directory = Directory::new();
+        directory.write(files[0], "").write(files[1], "");
+        let error = find(&directory, name).unwrap_err();
+        assert!(
+            matches!(error, Error::LaterVersion { version, .. } if version == expected),
+            "{error}"
+        );
+    }
+}

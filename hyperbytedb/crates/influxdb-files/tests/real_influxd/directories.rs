@@ -1,0 +1,72 @@
+//! What the directories of a server say besides their points.
+
+use std::path::Path;
+
+use chrono::Utc;
+
+use crate::server::{Server, wait_until};
+use crate::{MONDAY, SECOND, answered, compare, open_path, read};
+
+fn fingerprint(path: &Path) -> String {
+    let history = open_path(path).expect("a history");
+    history.shards[0].read().expect("a shard").fingerprint()
+}
+
+#[test]
+fn backup_matches_its_directory_until_the_server_changes() {
+    let mut server = Server::start();
+    server.query("CREATE DATABASE plant");
+    // Enough noise for a file that is only sampled.
+    let point = |row: i64| format!("m v={}i {}\n", row.wrapping_pow(9), MONDAY + row);
+    server.write(
+        "plant",
+        "autogen",
+        (0..150_000).map(point).collect::<String>(),
+    );
+    let before = Utc::now().timestamp() * SECOND;
+    let backup = server.backup("portable", &["-portable"]);
+    assert_eq!(fingerprint(&backup), fingerprint(server.directory()));
+    server.write("plant", "autogen", format!("m v=1i {MONDAY}"));
+    assert_ne!(fingerprint(&backup), fingerprint(server.directory()));
+
+    server.query("CREATE DATABASE later");
+    let [old, new] = [&backup, server.directory()].map(|path| open_path(path).expect("a history"));
+    assert!(old.shards[0].bytes > 1_100_000);
+    assert!(old.taken_at >= Some(before) && new.taken_at.is_none());
+    assert!(old.schema.index < new.schema.index);
+    assert!(old.schema.cluster_id == new.schema.cluster_id && old.schema.cluster_id != 0);
+    assert!(new.warnings[0].contains("running InfluxDB"));
+    server.kill();
+    assert!(
+        open_path(server.directory())
+            .expect("a history")
+            .warnings
+            .is_empty()
+    );
+}
+
+#[test]
+fn precreated_shard_reads_as_empty() {
+    let server = Server::start();
+    // Groups are aligned to the year 1. With this duration the current one ends in 10 to 20 minutes.
+    let now = Utc::now().timestamp() + 62_135_596_800;
+    let ends_soon = |seconds: &i64| (600..1200).contains(&(seconds - now % seconds));
+    let seconds = (3600..).find(ends_soon).expect("a duration");
+    server.query(&format!(
+        "CREATE DATABASE plant WITH SHARD DURATION {seconds}s"
+    ));
+    server.write("plant", "autogen", "m v=1");
+    wait_until(|| server.shards().len() == 2);
+    // The server may have precreated the group before it made the directories of the first.
+    server.query("CREATE DATABASE later");
+    let expected = answered(&server);
+    for path in [
+        server.directory(),
+        &server.backup("portable", &["-portable"]),
+    ] {
+        let history = open_path(path).expect("a history");
+        let has_files: Vec<bool> = history.shards.iter().map(|shard| shard.has_files).collect();
+        assert!(has_files == [true, false] && history.is_complete("plant", "autogen"));
+        compare(&read(path).0, &expected);
+    }
+}

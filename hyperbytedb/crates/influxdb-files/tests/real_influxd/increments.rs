@@ -1,0 +1,130 @@
+//! Backups made with `-since`, with random writes, deletes and compactions between them.
+
+use std::path::Path;
+
+use chrono::{DateTime, SecondsFormat, Utc};
+use influxdb_files::{Error, Reason};
+use rand::RngExt;
+
+use crate::server::{Server, files_below, wait_until};
+use crate::{MONDAY, WEEK, answered, compare, open_path, read_history, seeded_rng};
+
+const SHARDS: i64 = 6;
+
+#[test]
+fn increments_with_their_base_equal_the_server() {
+    let server = Server::start();
+    server.query("CREATE DATABASE plant");
+    let data = server.directory().join("data/plant/autogen");
+    let mut rng = seeded_rng();
+    let mut since = "1970-01-01T00:00:00Z".to_string();
+    for round in 0..5 {
+        for start in (0..SHARDS).map(|shard| MONDAY + shard * WEEK) {
+            if round == 0 || rng.random_bool(0.7) {
+                let first = rng.random_range(0..150);
+                let point = |row| format!("m,h={} v={round}.{row} {}\n", row % 3, start + row);
+                // Backups cannot record that all points of a file were deleted, so each file has one that stays.
+                let kept = format!("kept v=1 {}\n", start + round);
+                server.write(
+                    "plant",
+                    "autogen",
+                    kept + &(first..first + 100).map(point).collect::<String>(),
+                );
+            }
+            if round > 0 && rng.random_bool(0.5) {
+                let first = start + rng.random_range(0..230);
+                server.query(&format!(
+                    "DELETE FROM m WHERE time >= {first} AND time < {}",
+                    first + 20
+                ));
+            }
+        }
+        if round % 2 == 0 {
+            let is_pending = |file: &Path| {
+                file.extension()
+                    .is_some_and(|kind| kind == "tombstone" || kind == "tmp")
+            };
+            wait_until(|| !files_below(&data).iter().any(|file| is_pending(file)));
+        }
+        let expected = answered(&server);
+        let next_since = last_modified(&data);
+        for backup in [
+            server.backup("portable", &["-portable", "-since", &since]),
+            server.backup("legacy", &["-database", "plant", "-since", &since]),
+        ] {
+            let history = open_path(&backup).expect("a history");
+            let (content, damages) = read_history(&history).expect("readable shards");
+            assert!(history.is_complete("plant", "autogen"));
+            if damages.is_empty() {
+                compare(&content, &expected);
+            }
+            // Where the files leave it open, only deleted points may come back.
+            assert!(
+                damages
+                    .iter()
+                    .all(|damage| damage.reason == Reason::MaybeCompacted),
+                "{damages:?}"
+            );
+            for (field, values) in &expected {
+                assert!(
+                    values
+                        .iter()
+                        .all(|(time, value)| content[field].get(time) == Some(value))
+                );
+            }
+        }
+        since = next_since;
+    }
+}
+
+#[test]
+fn backup_of_a_part_is_not_taken_for_the_whole() {
+    let server = Server::start();
+    server.query("CREATE DATABASE plant");
+    let point = |week| format!("m v=1 {}\n", MONDAY + week * WEEK + 1);
+    server.write("plant", "autogen", (0..3).map(point).collect::<String>());
+    let full = open_path(&server.backup("full", &["-portable"])).expect("a history");
+    assert!(full.is_complete("plant", "autogen") && full.warnings.is_empty());
+
+    let since = last_modified(&server.directory().join("data/plant/autogen"));
+    server.write("plant", "autogen", point(1));
+    let middle = DateTime::from_timestamp_nanos(MONDAY + WEEK).to_rfc3339();
+    for (name, arguments) in [
+        ("since", vec!["-since", &since]),
+        (
+            "start",
+            vec!["-start", &middle, "-end", "2100-01-01T00:00:00Z"],
+        ),
+        (
+            "end",
+            vec!["-start", "2000-01-01T00:00:00Z", "-end", &middle],
+        ),
+        (
+            "shard",
+            vec!["-database", "plant", "-retention", "autogen", "-shard", "2"],
+        ),
+    ] {
+        let backup = server.backup(name, &[&["-portable"], &arguments[..]].concat());
+        let history = open_path(&backup).expect("a history");
+        assert!(!history.is_complete("plant", "autogen"), "{name}");
+        assert!(
+            matches!(read_history(&history), Err(Error::ShardMissing { .. })),
+            "{name}"
+        );
+    }
+}
+
+/// The latest modification time of a TSM file or of tombstones, for `-since`.
+fn last_modified(directory: &Path) -> String {
+    let files = files_below(directory);
+    let is_saved = |file: &&std::path::PathBuf| {
+        file.extension()
+            .is_some_and(|kind| kind == "tsm" || kind == "tombstone")
+    };
+    let times = files
+        .iter()
+        .filter(is_saved)
+        .filter_map(|file| file.metadata().ok()?.modified().ok());
+    DateTime::<Utc>::from(times.max().unwrap_or(std::time::UNIX_EPOCH))
+        .to_rfc3339_opts(SecondsFormat::Nanos, true)
+}

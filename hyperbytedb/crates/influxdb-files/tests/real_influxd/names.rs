@@ -1,0 +1,38 @@
+//! Names with random escapes are read as InfluxDB shows them.
+
+use rand::RngExt;
+
+use crate::server::Server;
+use crate::{MONDAY, answered, compare, read, seeded_rng};
+
+#[test]
+fn random_names_are_unescaped_as_influxdb_does() {
+    let server = Server::start();
+    server.query("CREATE DATABASE plant");
+    let mut rng = seeded_rng();
+    let mut name = |more: &[&str]| {
+        let parts = [
+            r"\,", r"\ ", r"\=", r"\x", r"\\x", "é", "#", "'", "\"", "\\\"",
+        ];
+        let parts = [&parts, more].concat();
+        let count = rng.random_range(1..5);
+        (0..count)
+            .map(|_| parts[rng.random_range(..parts.len())])
+            .collect::<String>()
+    };
+    // InfluxDB refuses most of these in fields, and cannot select a measurement that has one.
+    let doubled = [r"\\,", r"\\ ", r"\\=", r#"\\""#];
+    for index in 0..150 {
+        let (measurement, field) = (name(&["="]), name(&[]));
+        let (key, value) = (name(&doubled), name(&doubled));
+        let line = format!("m{index}{measurement},k{key}=v{value} f{field}=1i {MONDAY}");
+        server.write("plant", "autogen", line);
+    }
+    let expected = answered(&server);
+    assert_eq!(expected.len(), 150);
+    compare(&read(server.directory()).0, &expected);
+    compare(
+        &read(&server.backup("portable", &["-portable"])).0,
+        &expected,
+    );
+}
