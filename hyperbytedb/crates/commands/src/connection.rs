@@ -63,6 +63,22 @@ pub struct Connection {
     /// Headers of every request
     #[arg(skip)]
     headers: Vec<(&'static str, &'static str)>,
+    #[arg(skip)]
+    server: ServerKind,
+}
+
+/// The kind of server at the other end. Each has its own options for credentials, which errors must name.
+#[derive(Debug, Clone, Copy, Default)]
+enum ServerKind {
+    #[default]
+    Node,
+    InfluxDb,
+}
+
+/// Returns true for the statuses with which a server rejects a request's credentials or privileges.
+#[must_use]
+pub fn is_access_denied(status: u16) -> bool {
+    matches!(status, 401 | 403)
 }
 
 /// A failed request.
@@ -107,6 +123,12 @@ pub struct Session {
 impl Session {
     fn unreachable(&self, message: impl ToString) -> ConnectionError {
         self.connection.unreachable(message)
+    }
+
+    /// The error for a response with a failure status; see [`Connection::refusal`].
+    #[must_use]
+    pub fn refusal(&self, status: u16, message: &str) -> ConnectionError {
+        self.connection.refusal(status, message)
     }
 
     /// Sends a request and waits for the head of the response.
@@ -230,11 +252,7 @@ impl Session {
         let value: Option<Value> = serde_json::from_slice(&answer).ok();
         let told = value.and_then(|value| value["error"].as_str().map(str::to_string));
         let text = || String::from_utf8_lossy(&answer).trim().to_string();
-        Err(ConnectionError::Refused(format!(
-            "{}: {}",
-            reply.status,
-            told.unwrap_or_else(text)
-        )))
+        Err(self.refusal(reply.status, &told.unwrap_or_else(text)))
     }
 }
 
@@ -255,7 +273,18 @@ impl Connection {
             unix_socket: None,
             ca: certificate.map(PathBuf::from),
             headers: Vec::new(),
+            server: ServerKind::Node,
         })
+    }
+
+    /// The same connection, with the files and the error texts of an [`InfluxLogin`](crate::influx_login::InfluxLogin).
+    pub(crate) fn for_influxdb(self, password_file: Option<PathBuf>, ca: Option<PathBuf>) -> Self {
+        Self {
+            password_file,
+            ca,
+            server: ServerKind::InfluxDb,
+            ..self
+        }
     }
 
     /// The same connection to another URL.
@@ -339,6 +368,28 @@ impl Connection {
             url: self.name(),
             message: message.to_string(),
         }
+    }
+
+    /// The error for a response with a failure status. If access was denied, it names the server and the options that
+    /// supply its credentials, because a command may talk to two servers.
+    #[must_use]
+    pub fn refusal(&self, status: u16, message: &str) -> ConnectionError {
+        if !is_access_denied(status) {
+            return ConnectionError::Refused(format!("{status}: {message}"));
+        }
+        let (server, prefix, variable) = match self.server {
+            ServerKind::Node => ("the node", "--", "HYPERBYTEDB_PASSWORD"),
+            ServerKind::InfluxDb => ("InfluxDB", "--from-", "INFLUX_PASSWORD"),
+        };
+        let user = match status {
+            401 => "a user",
+            _ => "a user who has that privilege",
+        };
+        ConnectionError::Refused(format!(
+            "{server} at {} rejected the request ({status}: {message}); name {user} with {prefix}user, and give the \
+             password in {variable} or with {prefix}password-file",
+            self.name()
+        ))
     }
 
     /// The credentials from the options, otherwise those from the URL.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use hyper::Method;
 use serde_json::Value;
 
-use super::connection::{ConnectionError, Session};
+use super::connection::{ConnectionError, Session, is_access_denied};
 
 /// How long the node may take for one write.
 const LIMIT: Duration = Duration::from_secs(120);
@@ -26,7 +26,7 @@ pub struct Answer {
 /// a delay.
 ///
 /// # Errors
-/// When the node does not answer for a minute.
+/// When the node does not answer for a minute, or denies access.
 pub fn deliver(
     session: &mut Session,
     path: &str,
@@ -53,6 +53,9 @@ pub fn deliver(
                     Some(error) => error.to_string(),
                     None => String::from_utf8_lossy(&told).trim().to_string(),
                 };
+                if is_access_denied(status) {
+                    return Err(session.refusal(status, &told));
+                }
                 return Ok(Answer {
                     status,
                     told,

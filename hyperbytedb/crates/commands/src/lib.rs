@@ -15,6 +15,7 @@ pub mod export;
 pub mod files;
 pub mod health;
 pub mod import;
+pub mod influx_login;
 pub mod inspect;
 pub mod manual;
 pub mod migrate;

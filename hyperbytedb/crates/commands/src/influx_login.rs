@@ -1,0 +1,72 @@
+//! The options with which `migrate`, `shadow` and `doctor` log in to a running InfluxDB.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+use super::connection::{Connection, ConnectionError};
+
+/// The credentials for an InfluxDB, and the certificate to trust.
+#[derive(Debug, Clone, Default, Args)]
+pub struct InfluxLogin {
+    /// Name of an administrator of InfluxDB, if it requires authentication. The password comes from INFLUX_PASSWORD or
+    /// --from-password-file
+    #[arg(
+        long,
+        alias = "against-user",
+        env = "INFLUX_USERNAME",
+        hide_env_values = true
+    )]
+    from_user: Option<String>,
+    /// Password for InfluxDB. Prefer the environment variable: other users can see command lines
+    #[arg(
+        long,
+        alias = "against-password",
+        env = "INFLUX_PASSWORD",
+        hide = true,
+        hide_env_values = true
+    )]
+    from_password: Option<String>,
+    /// File that contains the password for InfluxDB
+    #[arg(long)]
+    from_password_file: Option<PathBuf>,
+    /// PEM file with InfluxDB's CA or its own certificate (default: the system's trusted CAs)
+    #[arg(long, alias = "against-ca")]
+    from_ca: Option<PathBuf>,
+}
+
+impl InfluxLogin {
+    /// A connection to the InfluxDB at `url`. When it rejects the credentials, the error names these options.
+    ///
+    /// # Errors
+    /// When the URL is invalid.
+    pub fn connection(&self, url: &str) -> Result<Connection, ConnectionError> {
+        let connection = Connection::to(url, None)?;
+        Ok(connection
+            .as_user(self.from_user.clone(), self.from_password.clone())
+            .for_influxdb(self.from_password_file.clone(), self.from_ca.clone()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rejected_login_names_server_and_its_own_options() {
+        let url = "http://admin:secret@old:8086";
+        let influxdb = InfluxLogin::default().connection(url).unwrap();
+        assert_eq!(
+            influxdb.refusal(401, "authorization failed").to_string(),
+            "InfluxDB at http://old:8086/ rejected the request (401: authorization failed); name a user with \
+             --from-user, and give the password in INFLUX_PASSWORD or with --from-password-file"
+        );
+        let node = Connection::to("http://new:8086", None).unwrap();
+        assert_eq!(
+            node.refusal(403, "requires admin privilege").to_string(),
+            "the node at http://new:8086/ rejected the request (403: requires admin privilege); name a user who has \
+             that privilege with --user, and give the password in HYPERBYTEDB_PASSWORD or with --password-file"
+        );
+        assert_eq!(node.refusal(400, "bad").to_string(), "400: bad");
+    }
+}
