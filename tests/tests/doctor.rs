@@ -1,9 +1,14 @@
 //! `hyperbytedb doctor` between a real InfluxDB and a node that has its points.
 
+use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
 use std::process::Output;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
-use process_tests::{Client, InfluxDb, Node, Sandbox, tools};
+use process_tests::client::encode;
+use process_tests::{Client, InfluxDb, Node, Sandbox, tools, wait};
+use serde_json::{Value, json};
 
 /// Points of the last hours, all older than the questions' end.
 fn fill(server: &Client, now: u64) {
@@ -24,6 +29,7 @@ fn fill(server: &Client, now: u64) {
     );
 }
 
+/// Uses the older option names, which must keep working.
 fn doctor(sandbox: &Sandbox, old: &str, node: &Node, more: &[&str]) -> (Option<i32>, String) {
     let asked = [
         "doctor",
@@ -88,7 +94,7 @@ fn it_says_whether_one_can_switch() {
     assert_eq!(status, Some(5), "{text}");
     assert!(text.contains("results[0].series[\"cpu\""), "{text}");
     let (status, text) = doctor(&sandbox, node.url(), &node, &[]);
-    assert!(status == Some(1) && text.contains("--target"), "{text}");
+    assert!(status == Some(1) && text.contains("with --to"), "{text}");
     let (status, text) = doctor(&sandbox, "http://127.0.0.1:1", &node, &[]);
     assert!(
         status == Some(4) && text.contains("http://127.0.0.1:1/ does not answer"),
@@ -104,11 +110,340 @@ fn clients_find_what_they_expect() {
     let now = SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_secs();
     fill(node.client(), now);
     let output = sandbox
-        .command(&["doctor", "--target", node.url(), "--write-test"])
+        .command(&["doctor", "--to", node.url(), "--write-test"])
         .output()
         .expect("it runs");
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{text}");
-    assert!(text.contains("Clients find what they expect"), "{text}");
-    assert!(text.contains(" 0 differently"), "{text}");
+    assert!(
+        text.contains("The node responds as clients expect"),
+        "{text}"
+    );
+    assert!(text.contains(" 0 different)"), "{text}");
+}
+
+/// An InfluxDB and a node.
+struct Pair {
+    node: Node,
+    old: InfluxDb,
+    sandbox: Sandbox,
+    now: u64,
+}
+
+impl Pair {
+    fn empty(influxdb_settings: &[(&str, &str)]) -> Option<Self> {
+        let old = InfluxDb::start_with(influxdb_settings);
+        let old = old
+            .map_err(|reason| tools::cannot_run("hyperbytedb doctor", &reason))
+            .ok()?;
+        let sandbox = Sandbox::new();
+        Some(Self {
+            node: sandbox.start(),
+            old,
+            sandbox,
+            now: SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_secs(),
+        })
+    }
+
+    fn filled(influxdb_settings: &[(&str, &str)]) -> Option<Self> {
+        let pair = Self::empty(influxdb_settings)?;
+        for server in pair.servers() {
+            fill(server, pair.now);
+        }
+        Some(pair)
+    }
+
+    fn servers(&self) -> [&Client; 2] {
+        [self.old.client(), self.node.client()]
+    }
+
+    /// Creates a file in doctor's working directory.
+    fn file(&self, name: &str, content: impl ToString) {
+        let path = self.sandbox.path().join(name);
+        fs::create_dir_all(path.parent().expect("a directory")).expect("a directory");
+        fs::write(path, content.to_string()).expect("a file");
+    }
+
+    /// Runs doctor, and checks its exit status and parts of its output.
+    fn expect(&self, arguments: &[&str], status: i32, parts: &[&str]) {
+        let (actual, text) = doctor(
+            &self.sandbox,
+            self.old.client().url(),
+            &self.node,
+            arguments,
+        );
+        assert_eq!(actual, Some(status), "{text}");
+        assert_eq!(text.contains("You can switch"), status == 0, "{text}");
+        for part in parts {
+            assert!(text.contains(part), "{part}: {text}");
+        }
+    }
+}
+
+fn panel(query: &str) -> Value {
+    json!({ "title": "Load", "targets": [{ "rawQuery": true, "query": query }] })
+}
+
+fn dashboard(title: &str, query: &str) -> Value {
+    json!({ "title": title, "panels": [panel(query)] })
+}
+
+fn access_log(database: &str, queries: &[&str]) -> String {
+    let line = |query: &&str| {
+        format!(
+            "\"GET /query?db={database}&q={} HTTP/1.1\" 200\n",
+            encode(query)
+        )
+    };
+    queries.iter().map(line).collect()
+}
+
+#[test]
+fn servers_without_points_are_inconclusive() {
+    let Some(pair) = Pair::empty(&[]) else { return };
+    pair.expect(&[], 3, &["no points were compared"]);
+    pair.expect(
+        &["--only", "grafanna"],
+        1,
+        &["--only grafanna matches no client"],
+    );
+    for server in pair.servers() {
+        server.run("CREATE DATABASE d");
+        server.write("d", "untagged v=1 1");
+    }
+    pair.expect(&["--database", "d"], 0, &[]);
+}
+
+#[test]
+fn refused_skipped_and_empty_queries_are_counted_and_named() {
+    let Some(pair) = Pair::filled(&[]) else {
+        return;
+    };
+    let good = "SELECT max(idle) FROM cpu WHERE $timeFilter";
+    let arguments = [
+        "--only",
+        "k6,curl",
+        "--dashboards",
+        "boards",
+        "--json",
+        "report.json",
+    ];
+    pair.file("boards/README", "");
+    pair.expect(&arguments, 3, &["no query of a dashboard was compared"]);
+    pair.file("boards/good.json", dashboard("Good", good));
+    pair.expect(&arguments, 0, &["0 refused, 0 skipped."]);
+    pair.file(
+        "boards/a/empty.json",
+        dashboard("Empty", "SELECT v FROM gone"),
+    );
+    pair.expect(
+        &arguments,
+        3,
+        &["no panel of the dashboard a/Empty returned data"],
+    );
+    pair.file(
+        "boards/a/b/broken.json",
+        dashboard("Broken", "SELECT nonsense(idle) FROM cpu"),
+    );
+    pair.file(
+        "boards/user.json",
+        dashboard("User", "SELECT \"${__user.login}\" FROM cpu"),
+    );
+    pair.file("boards/cut.json", "{");
+    let named = [
+        "a/b/Broken / Load",
+        "User / Load",
+        "cut.json",
+        "1 refused, 2 skipped.",
+    ];
+    pair.expect(&arguments, 3, &named);
+    let report = fs::read(pair.sandbox.path().join("report.json")).expect("a report");
+    let report: Value = serde_json::from_slice(&report).expect("JSON");
+    let stages = report["stages"].as_array().expect("stages");
+    let counts = &stages
+        .iter()
+        .find(|stage| stage[0] == "dashboards")
+        .expect("a stage")[1];
+    let counts =
+        ["compared", "same", "empty", "refused", "skipped"].map(|name| counts[name].as_u64());
+    assert_eq!(counts, [3, 3, 1, 1, 2].map(Some));
+
+    let arguments = ["--only", "curl", "--access-log", "log"];
+    pair.file("log", access_log("dropped", &["SELECT idle FROM cpu"]));
+    pair.expect(
+        &arguments,
+        3,
+        &[
+            "database not found",
+            "no query of the access log was compared",
+        ],
+    );
+    let log = access_log(
+        "telegraf",
+        &["SELECT count(idle) FROM cpu", "DROP DATABASE home"],
+    );
+    pair.file("log", &log);
+    pair.expect(
+        &arguments,
+        0,
+        &["change data or the schema are not replayed (1)"],
+    );
+    pair.file("log", log + "\"POST /query?db=telegraf HTTP/1.1\" 200\n");
+    pair.expect(
+        &arguments,
+        3,
+        &["in the body of the request", "first in line 3"],
+    );
+}
+
+#[test]
+fn internal_and_unselected_databases_are_no_difference() {
+    let settings = [
+        ("INFLUXDB_MONITOR_STORE_ENABLED", "true"),
+        ("INFLUXDB_MONITOR_STORE_INTERVAL", "1s"),
+    ];
+    let Some(pair) = Pair::filled(&settings) else {
+        return;
+    };
+    wait::until(
+        "InfluxDB creates _internal",
+        Duration::from_secs(30),
+        || (pair.old.client().rows("", "SHOW DATABASES").len() == 3).then_some(()),
+    );
+    pair.expect(&[], 0, &[]);
+    pair.node.client().run("DROP DATABASE home");
+    pair.expect(&["--only", "curl", "--db", "telegraf"], 0, &[]);
+    pair.expect(&["--only", "curl"], 5, &["home"]);
+}
+
+#[test]
+fn rollup_with_fewer_tags_under_tsi1_is_harmless() {
+    let Some(pair) = Pair::filled(&[("INFLUXDB_DATA_INDEX_VERSION", "tsi1")]) else {
+        return;
+    };
+    for server in pair.servers() {
+        server.run("CREATE RETENTION POLICY year ON telegraf DURATION 52w REPLICATION 1");
+        server.run("SELECT max(idle) AS idle INTO telegraf.year.cpu FROM telegraf..cpu WHERE time > now() - 1d GROUP BY time(10m)");
+    }
+    pair.file("log", access_log("telegraf", &["SELECT * FROM year.cpu"]));
+    let rules = ["#tags-of-other-policies", "#series-of-other-policies"];
+    pair.expect(&["--access-log", "log"], 0, &rules);
+    // The rule does not excuse an additional series in the default policy.
+    pair.node
+        .client()
+        .write("telegraf", "cpu,host=stray idle=1");
+    pair.expect(&["--only", "vmctl"], 5, &["host=stray"]);
+}
+
+#[test]
+fn denied_access_is_one_error_that_names_server_and_option() {
+    let Some(mut pair) = Pair::empty(&[("INFLUXDB_HTTP_AUTH_ENABLED", "true")]) else {
+        return;
+    };
+    for server in pair.servers() {
+        server.run("CREATE USER root WITH PASSWORD 'secret' WITH ALL PRIVILEGES");
+    }
+    pair.node
+        .client()
+        .run("CREATE USER guest WITH PASSWORD 'secret'");
+    pair.node.stop();
+    pair.sandbox.set("auth", "enabled", "true");
+    pair.node = pair.sandbox.start();
+    pair.file("password", "secret\n");
+    let influxdb = format!("InfluxDB at {}/ rejected", pair.old.client().url());
+    pair.expect(&[], 1, &[&influxdb, "--from-user", "INFLUX_PASSWORD"]);
+    let mut arguments = vec!["--against-user", "root", "--from-password-file", "password"];
+    let node = format!("the node at {}/ rejected", pair.node.url());
+    pair.expect(
+        &arguments,
+        1,
+        &[&node, "with --user", "HYPERBYTEDB_PASSWORD"],
+    );
+    arguments.extend(["--user", "guest", "--password-file", "password"]);
+    pair.expect(
+        &arguments,
+        3,
+        &["the new server denied access; name an administrator with --user"],
+    );
+}
+
+/// Serves documents in the forms of Grafana's API to requests with the token `t`. Grafana itself is not packaged.
+fn serve_grafana(routes: Vec<(&'static str, u16, Value)>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let url = format!("http://{}", listener.local_addr().expect("an address"));
+    std::thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            let mut lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            while let Some(request) = lines.next() {
+                let headers: Vec<_> = lines.by_ref().take_while(|line| !line.is_empty()).collect();
+                let has_token = headers.iter().any(|line| line.ends_with("Bearer t"));
+                let (status, body) = match routes.iter().find(|(path, ..)| request.contains(path)) {
+                    _ if !has_token => (401, json!({ "message": "Unauthorized" }).to_string()),
+                    Some((_, status, body)) => (*status, body.to_string()),
+                    None => (404, String::new()),
+                };
+                let response = format!(
+                    "HTTP/1.1 {status} -\r\nContent-Length: {}\r\n\r\n{body}",
+                    body.len()
+                );
+                (&stream)
+                    .write_all(response.as_bytes())
+                    .expect("a response");
+            }
+        }
+    });
+    url
+}
+
+#[test]
+fn grafana_folders_library_panels_and_schema_v2_are_replayed() {
+    let Some(pair) = Pair::filled(&[]) else {
+        return;
+    };
+    let query = "SELECT max(idle) FROM cpu WHERE time > '${__from:date}' tz('$__timezone')";
+    let target = json!({ "spec": { "query": { "kind": "DataQuery", "group": "influxdb", "spec": { "query": query } } } });
+    let elements = json!({ "p": { "spec": { "title": "Peak", "data": { "spec": { "queries": [target] } } } } });
+    let shared = json!({ "title": "Hosts", "panels": [{ "libraryPanel": { "uid": "l", "name": "Shared" } }] });
+    let moved = "dashboard api version not supported, use /apis/dashboard.grafana.app/v2/namespaces/1/dashboards/b instead";
+    let url = serve_grafana(vec![
+        (
+            "&page=1 ",
+            200,
+            json!([{ "uid": "a", "folderTitle": "Ops" }]),
+        ),
+        (
+            "&page=2 ",
+            200,
+            json!([{ "uid": "b" }, { "uid": "c", "title": "Deleted" }]),
+        ),
+        ("/api/search", 200, json!([])),
+        ("/api/dashboards/uid/a", 200, json!({ "dashboard": shared })),
+        (
+            "/api/library-elements/l",
+            200,
+            json!({ "result": { "uid": "l", "model": panel(query) } }),
+        ),
+        ("/api/dashboards/uid/b", 406, json!({ "message": moved })),
+        (
+            "/namespaces/1/dashboards/b",
+            200,
+            json!({ "spec": { "title": "New", "elements": elements } }),
+        ),
+    ]);
+    let mut arguments = vec!["--only", "curl", "--grafana", &url];
+    pair.expect(&arguments, 1, &[&url, "--grafana-token-file"]);
+    pair.file("token", "t\n");
+    arguments.extend(["--grafana-token-file", "token"]);
+    pair.expect(
+        &arguments,
+        3,
+        &["dashboards: Deleted", "0 refused, 1 skipped."],
+    );
+    let peak = format!("cpu,host=h1 idle=9999 {}000000000", pair.now - 205);
+    pair.node.client().write("telegraf", &peak);
+    pair.expect(
+        &arguments,
+        5,
+        &["Ops/Hosts / Shared (1 h)", "New / Peak (1 h)"],
+    );
 }

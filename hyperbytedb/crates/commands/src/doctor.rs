@@ -1,78 +1,72 @@
-//! `hyperbytedb doctor`: asks an old server and a node the same questions, and says whether one can switch.
+//! `hyperbytedb doctor`: sends the same queries to an InfluxDB and to a node, and says whether clients can switch.
 
+mod directory;
 mod grafana;
 mod servers;
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{BufReader, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
 use compare::access_log;
-use compare::dashboard::Dashboard;
 use compare::examine::{ExamineError, Options, SCRATCH, Server, Side, examine};
-use compare::report::Report;
+use compare::report::{Conclusion, Report};
 use influxql::parse_duration;
 use url::Url;
 
-use super::connection::{Connection, ConnectionError};
-use super::output::{DIFFERENT, Failed, PARTLY, ended, print, print_json, warn};
+use super::connection::{Connection, is_access_denied};
+use super::influx_login::InfluxLogin;
+use super::output::{DIFFERENT, Failed, PARTLY, ended, print, print_json};
 use servers::{Connected, Here};
 
-/// Dashboards that are read.
-const DASHBOARDS_MAX: usize = 1000;
-
-/// Ask an old server and a node the same questions, and say whether you can switch.
+/// Compare the query results of an InfluxDB 1.x and a node, and say whether clients can switch.
 ///
-/// It asks what clients ask, and what your dashboards, continuous queries and access log do. Nothing is written without
-/// --write-test. The exit status is 5 if an answer differs otherwise than docs/compatibility.md says.
+/// Compares the schema, point counts, the requests of common clients, continuous queries, and optionally your Grafana
+/// dashboards and access log. Nothing is written without --write-test.
+///
+/// The exit status is 0 if clients can switch, 5 if results differ, and 3 if no difference was found but queries were
+/// refused or skipped, or there was no data to compare.
 #[derive(Debug, Clone, Args)]
 pub struct Doctor {
-    /// URL of the old server (default: none, the node is held against what clients expect)
-    #[arg(long)]
-    against: Option<Url>,
-    /// User name on the old server
-    #[arg(long, env = "INFLUX_USERNAME", hide_env_values = true)]
-    against_user: Option<String>,
-    /// Password of the user, meant for the environment: other users can see command lines
-    #[arg(long, env = "INFLUX_PASSWORD", hide = true, hide_env_values = true)]
-    against_password: Option<String>,
-    /// PEM file with the CA or the certificate of the old server
-    #[arg(long)]
-    against_ca: Option<PathBuf>,
+    /// URL of the InfluxDB. Without it, the node is only checked against what clients expect
+    #[arg(long, alias = "against")]
+    from: Option<Url>,
+    #[command(flatten)]
+    login: InfluxLogin,
     /// URL of the node (default: --url)
-    #[arg(long)]
-    target: Option<Url>,
-    /// Database to look at; repeat it for several (default: all)
-    #[arg(long = "db")]
+    #[arg(long, alias = "target")]
+    to: Option<Url>,
+    /// Database to compare; may be repeated (default: all except _internal)
+    #[arg(long = "db", visible_alias = "database", value_name = "DATABASE")]
     databases: Vec<String>,
-    /// How far back points are counted
+    /// Count the points of this most recent period
     #[arg(long, default_value = "24h", value_parser = duration)]
     last: Duration,
-    /// Clients to imitate, such as telegraf,grafana (default: all)
+    /// Send only the requests of these clients, such as telegraf,grafana (default: all)
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
-    /// Grafana whose dashboards are asked
+    /// Grafana URL; the queries of its dashboards are replayed
     #[arg(long, conflicts_with = "dashboards")]
     grafana: Option<Url>,
-    /// File with a token of Grafana that may read dashboards
+    /// File with a Grafana service account token that can read the dashboards
     #[arg(long, requires = "grafana")]
     grafana_token_file: Option<PathBuf>,
-    /// Directory with exported dashboards
+    /// Exported Grafana dashboards to replay: a JSON file, or a directory with its subdirectories
     #[arg(long)]
     dashboards: Option<PathBuf>,
-    /// Access log of the old server, whose queries are asked again
+    /// InfluxDB access log whose queries are replayed
     #[arg(long)]
     access_log: Option<PathBuf>,
-    /// Also try writes, in a database of their own on both servers, which is dropped at the end
+    /// Also test writes, in a temporary database on both servers
     #[arg(long)]
     write_test: bool,
-    /// Requests a second that the old server gets at most
+    /// Maximum number of requests per second to InfluxDB
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
     rate: u32,
-    /// File for the whole report as JSON (`-` for standard output, instead of the table)
+    /// Write the full report as JSON to this file (`-` prints it instead of the text report)
     #[arg(long)]
     json: Option<PathBuf>,
     #[command(flatten)]
@@ -82,21 +76,21 @@ pub struct Doctor {
 fn duration(text: &str) -> Result<Duration, String> {
     let nanoseconds = parse_duration(text).map_err(|error| error.to_string())?;
     let nanoseconds = u64::try_from(nanoseconds).ok().filter(|length| *length > 0);
-    let nanoseconds = nanoseconds.ok_or("it must be longer than nothing")?;
+    let nanoseconds = nanoseconds.ok_or("the duration must be positive")?;
     Ok(Duration::from_nanos(nanoseconds))
 }
 
 /// Runs the command.
 #[must_use]
 pub fn run(doctor: &Doctor) -> ExitCode {
-    let told = doctor.examine().and_then(|report| {
-        doctor.tell(&report)?;
-        Ok(report)
+    let outcome = doctor.examine().and_then(|report| {
+        doctor.output(&report)?;
+        Ok(report.conclusion)
     });
-    match told {
-        Ok(report) if !report.may_switch() => ExitCode::from(DIFFERENT),
-        Ok(report) if !report.is_complete => ExitCode::from(PARTLY),
-        Ok(_) => ExitCode::SUCCESS,
+    match outcome {
+        Ok(Conclusion::Passed) => ExitCode::SUCCESS,
+        Ok(Conclusion::Different) => ExitCode::from(DIFFERENT),
+        Ok(Conclusion::Inconclusive) => ExitCode::from(PARTLY),
         Err(error) => ended(Err::<(), _>(error)),
     }
 }
@@ -104,57 +98,46 @@ pub fn run(doctor: &Doctor) -> ExitCode {
 impl Doctor {
     fn examine(&self) -> Result<Report, Failed> {
         let options = self.options()?;
-        let target = match &self.target {
+        let node = match &self.to {
             Some(url) => self.connection.clone().at(url.clone()),
             None => self.connection.clone(),
         };
-        let old = self.against.as_ref().map(|url| {
-            let ca = self
-                .against_ca
-                .as_ref()
-                .map(|path| path.display().to_string());
-            let old = Connection::to(url.as_str(), ca)?;
-            Ok::<_, ConnectionError>(
-                old.as_user(self.against_user.clone(), self.against_password.clone()),
-            )
-        });
-        let old = old.transpose()?;
-        if old.as_ref().is_some_and(|old| old.name() == target.name()) {
-            let name = target.name();
+        let influxdb = self
+            .from
+            .as_ref()
+            .map(|url| self.login.connection(url.as_str()));
+        let influxdb = influxdb.transpose()?;
+        if influxdb
+            .as_ref()
+            .is_some_and(|old| old.name() == node.name())
+        {
+            let url = node.name();
             return Err(format!(
-                "{name} is both the old server and the node: name the node with --target"
+                "{url} is both InfluxDB and the node; give the node's URL with --to"
             )
             .into());
         }
-        let mut new = Connected::to(&target)?;
-        let mut asked = old.as_ref().map(Connected::to).transpose()?;
-        let asked = asked.as_mut().map(|old| old as &mut dyn Server);
+        let mut new = Connected::to(&node)?;
+        let mut old = influxdb.as_ref().map(Connected::to).transpose()?;
+        let old = old.as_mut().map(|old| old as &mut dyn Server);
         let mut here = Here::new(self.write_test)?;
-        examine(asked, &mut new, &mut here, &options).map_err(|error| match (&error, &old) {
-            (ExamineError::Unreachable { side, reason }, old) => {
-                let connection = old
-                    .as_ref()
-                    .filter(|_| *side == Side::Old)
-                    .unwrap_or(&target);
-                connection.unreachable(reason).into()
-            }
-            _ => error.into(),
-        })
+        examine(old, &mut new, &mut here, &options)
+            .map_err(|error| name_server(error, influxdb.as_ref().unwrap_or(&node), &node))
     }
 
     fn options(&self) -> Result<Options, Failed> {
-        let named =
-            |path: &Path, error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
-        let logged = match &self.access_log {
-            Some(path) => File::open(path)
+        let access_log = self.access_log.as_ref().map(|path| {
+            File::open(path)
                 .and_then(|file| access_log::read(BufReader::new(file)))
-                .map_err(|error| named(path, &error))?,
-            None => Vec::new(),
-        };
+                .map_err(|error| format!("{}: {error}", path.display()))
+        });
         let dashboards = match (&self.grafana, &self.dashboards) {
-            (Some(url), _) => grafana::dashboards(url, self.grafana_token_file.as_deref())?,
-            (None, Some(path)) => read_dashboards(path).map_err(|error| named(path, &error))?,
-            (None, None) => Vec::new(),
+            (Some(url), _) => Some(grafana::dashboards(
+                url,
+                self.grafana_token_file.as_deref(),
+            )?),
+            (None, Some(path)) => Some(directory::dashboards(path)?),
+            (None, None) => None,
         };
         Ok(Options {
             databases: self.databases.clone(),
@@ -163,20 +146,20 @@ impl Doctor {
             rate: self.rate,
             scratch: self.write_test.then(scratch_name),
             dashboards,
-            logged,
+            access_log: access_log.transpose()?,
         })
     }
 
-    fn tell(&self, report: &Report) -> Result<(), Failed> {
+    fn output(&self, report: &Report) -> Result<(), Failed> {
         match &self.json {
             Some(path) if path.as_os_str() == "-" => print_json(report),
             Some(path) => {
-                print(&report.text());
+                print(&report.to_string());
                 let text = serde_json::to_vec_pretty(report)?;
                 let written = File::create(path).and_then(|mut file| file.write_all(&text));
                 written.map_err(|error| format!("{}: {error}", path.display()))?;
             }
-            None => print(&report.text()),
+            None => print(&report.to_string()),
         }
         Ok(())
     }
@@ -188,23 +171,20 @@ fn scratch_name() -> String {
     format!("{SCRATCH}{random:016x}")
 }
 
-/// Reads all dashboards in a directory, and names the files that are none.
-fn read_dashboards(directory: &Path) -> std::io::Result<Vec<Dashboard>> {
-    let entries: Vec<_> = fs::read_dir(directory)?.collect::<Result<_, _>>()?;
-    let mut paths: Vec<PathBuf> = entries.iter().map(fs::DirEntry::path).collect();
-    paths.retain(|path| path.extension().is_some_and(|ending| ending == "json"));
-    paths.sort();
-    let mut dashboards = Vec::new();
-    for path in paths.iter().take(DASHBOARDS_MAX) {
-        match Dashboard::read(&fs::read(path)?) {
-            Ok(dashboard) => dashboards.push(dashboard),
-            Err(error) => warn(&format!("{}: {error}", path.display())),
+/// Adds the URL of the server that an error is about, and the options for its credentials if it denied access.
+fn name_server(error: ExamineError, old: &Connection, new: &Connection) -> Failed {
+    let connection = |side: &Side| if *side == Side::Old { old } else { new };
+    match &error {
+        ExamineError::Unreachable { side, reason } => connection(side).unreachable(reason).into(),
+        ExamineError::Refused {
+            side,
+            status,
+            reason,
+            ..
+        } if is_access_denied(*status) => connection(side).refusal(*status, reason).into(),
+        ExamineError::Refused { side, .. } | ExamineError::NoDatabase { side, .. } => {
+            format!("{}: {error}", connection(side).name()).into()
         }
+        ExamineError::Probes(_) | ExamineError::UnknownClient { .. } => error.into(),
     }
-    if paths.len() > DASHBOARDS_MAX {
-        warn(&format!(
-            "only the first {DASHBOARDS_MAX} dashboards are asked"
-        ));
-    }
-    Ok(dashboards)
 }

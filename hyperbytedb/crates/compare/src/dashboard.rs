@@ -1,164 +1,230 @@
-//! Grafana's dashboards: the InfluxQL that their panels ask, as Grafana's API gives them and as people export them.
+//! Grafana dashboards, and the InfluxQL that they send.
+//!
+//! Every file format (an export, a response of Grafana's API, a resource with `spec`) is reduced to the classic JSON
+//! model first, so there is only one reader of panels and variables. A query that may go to InfluxDB but cannot be
+//! rebuilt is never dropped: it becomes a [`Skipped`] with the reason.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `schema_v2.rs` | converts dashboard schema v2 to the classic model |
+//! | `panel.rs`, `builder.rs` | the queries of a panel, raw or from the query editor |
+//! | `variables.rs` | the options of a variable, and which of them are selected |
+//! | `scope.rs`, `date.rs`, `interval.rs` | interpolation of variables, including Grafana's own |
 
 mod builder;
+mod date;
 mod interval;
+mod panel;
+mod schema_v2;
+mod scope;
 mod variables;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-pub use interval::interval;
-pub use variables::{Values, Variable, VariableKind, filled, values_in};
+use crate::skipped::Skipped;
+use panel::DataSources;
+pub use panel::Panel;
+pub use scope::{InterpolationError, Scope};
+pub use variables::{Variable, values_in};
 
-/// Rows hold panels; deeper ones do not occur.
-const DEPTH_MAX: usize = 8;
+/// The dashboards of a directory or of a Grafana server.
+#[derive(Debug, Clone, Default)]
+pub struct Dashboards {
+    pub dashboards: Vec<Dashboard>,
+    /// Files and dashboards that could not be read.
+    pub skipped: Vec<Skipped>,
+    /// Library panels by UID.
+    library: BTreeMap<String, Panel>,
+}
 
-/// A dashboard with what it asks an InfluxDB.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Dashboard {
+    /// The title, after the folder if there is one.
     pub title: String,
+    /// Each variable comes after those that it refers to.
     pub variables: Vec<Variable>,
+    /// Panels and annotations.
     pub panels: Vec<Panel>,
-    /// Queries in other languages or to other databases.
-    pub others: usize,
+    /// As saved: the name of a zone, `utc`, `browser` or empty.
+    timezone: String,
+    /// The conditions of saved ad hoc filters, which Grafana appends to `$timeFilter`.
+    filters: Vec<String>,
 }
 
-#[derive(Debug, Clone, PartialEq, Default)]
-pub struct Panel {
-    pub title: String,
-    /// With names of variables in them.
-    pub queries: Vec<String>,
-    /// The shortest interval of the panel, such as `10s`.
-    pub interval: String,
-}
-
-/// Why a file is no dashboard.
+/// Why a document could not be read.
 #[derive(Debug, thiserror::Error)]
 pub enum DashboardError {
-    #[error("not JSON: {0}")]
+    #[error("it is not JSON: {0}")]
     Json(#[from] serde_json::Error),
-    #[error("no panels: export the dashboard in Grafana's classic format (Share, Export, JSON)")]
-    NoPanels,
+    #[error("it is neither a dashboard nor a library panel")]
+    UnknownFormat,
+}
+
+impl Dashboards {
+    /// Adds a document that contains a dashboard or library panels. `folder` may be empty.
+    ///
+    /// # Errors
+    /// When it contains neither.
+    pub fn add(&mut self, folder: &str, json: &[u8]) -> Result<(), DashboardError> {
+        let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
+        let document: Value = serde_json::from_slice(json)?;
+        let wrapped = ["dashboard", "spec", "result"]
+            .iter()
+            .find_map(|key| document.get(key).filter(|inner| inner.is_object()));
+        let content = wrapped.unwrap_or(&document);
+        let mut model = if content["elements"].is_object() {
+            schema_v2::to_classic(content)
+        } else if content["panels"].is_array() || content["rows"].is_array() {
+            content.clone()
+        } else {
+            return self.add_library_document(content);
+        };
+        substitute_inputs(&mut model);
+        let sources = DataSources::declared_in(&model);
+        // Depending on Grafana's version, an export has them as a list or by UID.
+        let by_uid = model["__elements"].as_object().into_iter().flatten();
+        let elements = by_uid.map(|(_, element)| element);
+        for element in elements.chain(list(&model, "__elements")) {
+            self.add_library_panel(element, &sources);
+        }
+        let mut dashboard = Dashboard::from_classic(&model, &sources);
+        if !folder.is_empty() {
+            dashboard.title = format!("{folder}/{}", dashboard.title);
+        }
+        self.dashboards.push(dashboard);
+        Ok(())
+    }
+
+    /// Reads a response of `/api/library-elements`: one element, or a page of them.
+    fn add_library_document(&mut self, content: &Value) -> Result<(), DashboardError> {
+        let mut is_known = false;
+        for element in list(content, "elements").iter().chain([content]) {
+            is_known |= self.add_library_panel(element, &DataSources::default());
+        }
+        is_known.then_some(()).ok_or(DashboardError::UnknownFormat)
+    }
+
+    /// Returns false if `element` is not a library panel.
+    fn add_library_panel(&mut self, element: &Value, sources: &DataSources) -> bool {
+        let Some(uid) = element["uid"]
+            .as_str()
+            .filter(|_| element["model"].is_object())
+        else {
+            return false;
+        };
+        let panel = Panel::from_classic(&element["model"], sources, &[]);
+        self.library.insert(uid.to_string(), panel);
+        true
+    }
+
+    /// The UIDs of the library panels that dashboards use and that have not been added.
+    #[must_use]
+    pub fn missing_library_panels(&self) -> BTreeSet<String> {
+        let panels = self.dashboards.iter().flat_map(|board| &board.panels);
+        let uids = panels.filter_map(|panel| panel.library_uid.as_ref());
+        uids.filter(|uid| !self.library.contains_key(*uid))
+            .cloned()
+            .collect()
+    }
+
+    /// The panels of a dashboard, with library panels in the place of the references to them.
+    #[must_use]
+    pub fn panels(&self, dashboard: &Dashboard) -> Vec<Panel> {
+        let resolve = |panel: &Panel| match &panel.library_uid {
+            Some(uid) => panel.with_library_model(uid, self.library.get(uid)),
+            None => panel.clone(),
+        };
+        dashboard.panels.iter().map(resolve).collect()
+    }
 }
 
 impl Dashboard {
-    /// Reads a dashboard.
-    ///
-    /// # Errors
-    /// When the text is no dashboard.
-    pub fn read(text: &[u8]) -> Result<Self, DashboardError> {
-        let document: Value = serde_json::from_slice(text)?;
-        // The API puts it beside its metadata.
-        let content = document.get("dashboard").unwrap_or(&document);
-        if content.get("panels").or(content.get("rows")).is_none() {
-            return Err(DashboardError::NoPanels);
+    fn from_classic(model: &Value, sources: &DataSources) -> Self {
+        let definitions = list(&model["templating"], "list");
+        let variables = definitions
+            .iter()
+            .filter_map(|definition| Variable::from_classic(definition, sources));
+        let filters = definitions
+            .iter()
+            .filter(|definition| definition["type"] == "adhoc")
+            .filter(|definition| sources.may_be_influxdb(&definition["datasource"]))
+            .flat_map(|definition| list(definition, "filters"))
+            .map(|filter| builder::condition((0, filter)));
+        let mut panels = Vec::new();
+        collect_panels(model, sources, &[], &mut panels);
+        let annotations = list(&model["annotations"], "list").iter();
+        panels.extend(annotations.map(|annotation| Panel::from_annotation(annotation, sources)));
+        Self {
+            title: text(model, "title"),
+            variables: variables::in_dependency_order(variables.collect()),
+            panels,
+            timezone: text(model, "timezone"),
+            filters: filters.collect(),
         }
-        let mut dashboard = Dashboard {
-            title: text_of(content, "title"),
-            variables: list(&content["templating"], "list")
-                .iter()
-                .filter_map(Variable::read)
-                .collect(),
-            ..Dashboard::default()
-        };
-        dashboard.read_panels(content, 0);
-        for annotation in list(&content["annotations"], "list") {
-            let query = text_of(annotation, "query");
-            if is_influxql(&query) && annotation["enable"] != Value::Bool(false) {
-                dashboard.panels.push(Panel {
-                    title: format!("annotations {}", text_of(annotation, "name")),
-                    queries: vec![query],
-                    ..Panel::default()
-                });
-            }
-        }
-        Ok(dashboard)
     }
 
-    fn read_panels(&mut self, parent: &Value, depth: usize) {
-        // Old versions have rows with panels, newer ones panels that are rows.
-        for place in ["rows", "panels"].into_iter().filter(|_| depth < DEPTH_MAX) {
-            for panel in list(parent, place) {
-                self.read_panels(panel, depth + 1);
-                let mut queries = Vec::new();
-                for target in list(panel, "targets") {
-                    let source = match &target["datasource"] {
-                        Value::Null => &panel["datasource"],
-                        own => own,
-                    };
-                    if target["hide"] == Value::Bool(true) {
-                        continue;
-                    }
-                    match query_of(target, source) {
-                        Some(query) => queries.push(query),
-                        None => self.others += 1,
-                    }
+    /// Grafana's own variables for a time range in milliseconds.
+    #[must_use]
+    pub fn scope(&self, from: i64, to: i64) -> Scope {
+        Scope::new(from, to, &self.timezone, &self.filters)
+    }
+}
+
+/// `repeats` has the variables by which the enclosing rows repeat. The JSON parser limits the depth.
+fn collect_panels(parent: &Value, sources: &DataSources, repeats: &[String], out: &mut Vec<Panel>) {
+    // Old versions have rows with panels. In newer ones a row is a panel, which contains its panels if it is
+    // collapsed, and is followed by them otherwise.
+    let mut in_row = repeats.to_vec();
+    for child in list(parent, "rows").iter().chain(list(parent, "panels")) {
+        let is_row = child["type"] == "row";
+        let panel = Panel::from_classic(child, sources, if is_row { repeats } else { &in_row });
+        collect_panels(child, sources, &panel.repeats, out);
+        if is_row {
+            in_row = panel.repeats;
+        } else {
+            out.push(panel);
+        }
+    }
+}
+
+/// Replaces `${NAME}` by the default of each constant in `__inputs`, as Grafana does when it imports a dashboard.
+fn substitute_inputs(model: &mut Value) {
+    let constants = list(model, "__inputs").iter().filter_map(|input| {
+        let value = input["value"]
+            .as_str()
+            .filter(|_| input["type"] == "constant")?;
+        Some((format!("${{{}}}", text(input, "name")), value.to_string()))
+    });
+    let constants: Vec<(String, String)> = constants.collect();
+    let mut pending = vec![model];
+    while let Some(value) = pending.pop() {
+        match value {
+            Value::String(text) if text.contains("${") => {
+                for (reference, constant) in &constants {
+                    *text = text.replace(reference, constant);
                 }
-                if !queries.is_empty() {
-                    self.panels.push(Panel {
-                        title: text_of(panel, "title"),
-                        queries,
-                        interval: text_of(panel, "interval"),
-                    });
-                }
             }
+            Value::Array(items) => pending.extend(items),
+            Value::Object(members) => pending.extend(members.values_mut()),
+            _ => {}
         }
     }
 }
 
-/// The InfluxQL of a target, raw or built.
-fn query_of(target: &Value, source: &Value) -> Option<String> {
-    let kind = source["type"].as_str().unwrap_or("influxdb");
-    if kind != "influxdb" {
-        return None;
-    }
-    if target["rawQuery"] == Value::Bool(true) || !target["measurement"].is_string() {
-        let query = text_of(target, "query");
-        return is_influxql(&query).then_some(query);
-    }
-    builder::build(target)
-}
-
-/// Tells InfluxQL from Flux and SQL, whose data sources have the same type.
-fn is_influxql(query: &str) -> bool {
-    let word = query.split_whitespace().next().unwrap_or_default();
-    word.eq_ignore_ascii_case("select") || word.eq_ignore_ascii_case("show")
-}
-
+/// A member that is an array; empty if it is anything else.
 fn list<'a>(value: &'a Value, key: &str) -> &'a [Value] {
-    value
-        .get(key)
-        .and_then(Value::as_array)
-        .map_or(&[], Vec::as_slice)
+    value[key].as_array().map_or(&[], Vec::as_slice)
 }
 
-fn text_of(value: &Value, key: &str) -> String {
-    match value.get(key) {
-        Some(Value::String(text)) => text.clone(),
-        Some(Value::Number(number)) => number.to_string(),
+/// A member that is a string or a number; empty if it is anything else.
+fn text(value: &Value, key: &str) -> String {
+    match &value[key] {
+        Value::String(text) => text.clone(),
+        Value::Number(number) => number.to_string(),
         _ => String::new(),
     }
-}
-
-/// Grafana's own variables for a range of time in milliseconds.
-#[must_use]
-pub fn built_in(from: i64, to: i64, shortest: &str) -> Values {
-    let range = to.saturating_sub(from);
-    let (interval, milliseconds) = interval(range, shortest);
-    let texts = [
-        ("timeFilter", format!("time >= {from}ms and time <= {to}ms")),
-        ("__interval", interval.clone()),
-        ("interval", interval),
-        ("__interval_ms", milliseconds.to_string()),
-        ("__from", from.to_string()),
-        ("__to", to.to_string()),
-        ("__range", format!("{}s", range / 1000)),
-        ("__range_s", (range / 1000).to_string()),
-        ("__range_ms", range.to_string()),
-    ];
-    let values = texts.map(|(name, text)| (name.to_string(), (vec![text], false)));
-    BTreeMap::from(values)
 }
 
 #[cfg(test)]

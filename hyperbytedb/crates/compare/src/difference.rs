@@ -19,6 +19,8 @@ pub enum Kind {
     MissingSeries,
     ExtraSeries,
     SeriesOrder,
+    /// A series matches, except for tags that have no value.
+    EmptyTags,
     MissingColumn,
     ExtraColumn,
     ColumnOrder,
@@ -46,6 +48,7 @@ impl Kind {
             Self::MissingSeries => "The new server lacks a series.",
             Self::ExtraSeries => "Only the new server has this series.",
             Self::SeriesOrder => "The series have another order.",
+            Self::EmptyTags => "Only one server lists a tag that has no value.",
             Self::MissingColumn => "The new server lacks a column.",
             Self::ExtraColumn => "Only the new server has this column.",
             Self::ColumnOrder => "The columns have another order.",
@@ -74,6 +77,9 @@ pub struct Difference {
     /// The first cell of the row, which is its time in most answers.
     #[serde(skip)]
     pub row: Value,
+    /// True if the new server only adds a tag or a column without any value.
+    #[serde(skip)]
+    pub adds_no_values: bool,
 }
 
 impl Difference {
@@ -87,6 +93,7 @@ impl Difference {
             sentence: kind.sentence(),
             statement: 0,
             row: Value::Null,
+            adds_no_values: false,
         }
     }
 }

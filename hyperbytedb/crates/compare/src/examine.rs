@@ -3,15 +3,17 @@
 //! | file | asks |
 //! |---|---|
 //! | `sides.rs` | a server: how fast, and whether it may |
-//! | `question.rs` | one question of both, and what came of it |
-//! | `ties.rs` | whether points of the same time explain a difference |
+//! | `question.rs`, `judge.rs` | one question of both, and whether the responses could be compared |
+//! | `ties.rs`, `policies.rs` | whether points of the same time, or other retention policies, explain a difference |
 //! | `reach.rs`, `schema.rs`, `data.rs` | whether they answer, what they hold |
 //! | `clients.rs`, `dashboards.rs`, `queries.rs` | what clients, dashboards, continuous queries and an access log ask |
 
 mod clients;
 mod dashboards;
 mod data;
+mod judge;
 mod names;
+mod policies;
 mod queries;
 mod question;
 mod reach;
@@ -23,10 +25,12 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::access_log::LoggedQuery;
-use crate::dashboard::Dashboard;
-use crate::report::Report;
+use crate::access_log::AccessLog;
+use crate::dashboard::Dashboards;
+use crate::report::{Evidence, Report};
 use crate::request::{Reply, Request};
+use crate::skipped::Skipped;
+use crate::verdict::Verdict;
 
 pub use question::Finding;
 use schema::Schema;
@@ -61,9 +65,9 @@ pub enum NoReply {
     /// After some of them in a row the server counts as gone.
     #[error("{0}")]
     Silent(String),
-    #[error("the answer is longer than {} MiB", ANSWER_BYTES_MAX >> 20)]
+    #[error("the response is larger than {} MiB", ANSWER_BYTES_MAX >> 20)]
     TooLong,
-    #[error("it was not asked, since that would write")]
+    #[error("it might change data")]
     Writes,
 }
 
@@ -85,14 +89,18 @@ pub trait Surroundings {
 pub enum ExamineError {
     #[error("the {side} server does not answer: {reason}")]
     Unreachable { side: Side, reason: NoReply },
-    #[error(
-        "the {side} server refuses {statement}: {reason}; give a user who may read all databases"
-    )]
+    #[error("the {side} server refused {statement}: {reason}")]
     Refused {
         side: Side,
         statement: String,
+        /// The HTTP status; 200 for the error of a statement, 0 without a response.
+        status: u16,
         reason: String,
     },
+    #[error("a built-in table of client requests is invalid: {0}")]
+    Probes(#[from] toml::de::Error),
+    #[error("--only {name} matches no client; the clients are {known}")]
+    UnknownClient { name: String, known: String },
     #[error("the {side} server has no database {name:?}; SHOW DATABASES lists them")]
     NoDatabase { side: Side, name: String },
 }
@@ -147,8 +155,8 @@ pub struct Options {
     /// The name of a database that may be created on both servers, and is dropped at the end. Without it nothing is
     /// written.
     pub scratch: Option<String>,
-    pub dashboards: Vec<Dashboard>,
-    pub logged: Vec<LoggedQuery>,
+    pub dashboards: Option<Dashboards>,
+    pub access_log: Option<AccessLog>,
 }
 
 impl Default for Options {
@@ -159,8 +167,8 @@ impl Default for Options {
             clients: Vec::new(),
             rate: 20,
             scratch: None,
-            dashboards: Vec::new(),
-            logged: Vec::new(),
+            dashboards: None,
+            access_log: None,
         }
     }
 }
@@ -176,6 +184,7 @@ pub fn examine<'a>(
     surroundings: &'a mut dyn Surroundings,
     options: &Options,
 ) -> Result<Report, ExamineError> {
+    let clients = clients::selected(&options.clients)?;
     let instant = surroundings.now() - SETTLED.as_nanos() as i64;
     let mut examination = Examination {
         sides: Sides::new(old, new, surroundings, options),
@@ -184,16 +193,23 @@ pub fn examine<'a>(
         clocks_agree: true,
         findings: Vec::new(),
         notes: Vec::new(),
+        gaps: Vec::new(),
     };
     let versions = examination.reach()?;
     examination.compare_schemas(options)?;
     examination.compare_data(options)?;
-    examination.ask_as_clients(options)?;
+    examination.ask_as_clients(&clients, options)?;
     examination.ask_as_dashboards(options)?;
-    examination.ask_queries(options)?;
-    let is_complete = !examination.sides.surroundings.is_stopped();
-    let (findings, notes) = (examination.findings, examination.notes);
-    Ok(Report::new(versions, findings, notes, is_complete))
+    examination.ask_continuous_queries()?;
+    examination.replay_access_log(options)?;
+    Ok(Report::new(Evidence {
+        versions,
+        has_old: examination.sides.has_old(),
+        is_complete: !examination.sides.surroundings.is_stopped(),
+        findings: examination.findings,
+        notes: examination.notes,
+        gaps: examination.gaps,
+    }))
 }
 
 struct Examination<'a> {
@@ -204,6 +220,30 @@ struct Examination<'a> {
     schema: Schema,
     clocks_agree: bool,
     findings: Vec<Finding>,
-    /// Skipped checks, with the reasons.
+    /// Remarks that do not affect the conclusion.
     notes: Vec<String>,
+    /// The parts of the examination in which nothing was compared.
+    gaps: Vec<String>,
+}
+
+impl Examination<'_> {
+    /// Records something that should have been compared and cannot be.
+    fn skip(&mut self, stage: Stage, skipped: Skipped) {
+        let verdict = Verdict::Skipped(skipped.reason);
+        let finding = Finding::untimed(stage, skipped.name, skipped.query, verdict);
+        self.findings.push(finding);
+    }
+
+    /// Returns true if any finding from index `first` on is a real comparison.
+    fn has_compared_since(&self, first: usize) -> bool {
+        let mut findings = self.findings[first..].iter();
+        findings.any(|finding| finding.verdict.is_compared())
+    }
+
+    /// Records `gap` unless a finding from index `first` on is a real comparison.
+    fn require_comparison(&mut self, first: usize, gap: &str) {
+        if !self.has_compared_since(first) {
+            self.gaps.push(gap.to_string());
+        }
+    }
 }

@@ -9,7 +9,7 @@
 //! | `probe.rs` | what clients ask, from the tables in `probes/` |
 //! | `dashboard`, `access_log.rs` | what dashboards ask, and what was asked before |
 //! | `fixed_time.rs` | lets statements end at one instant |
-//! | `examine`, `report.rs` | asks both servers; what came of it |
+//! | `examine`, `report` | sends the queries to both servers; the counts and the conclusion |
 
 pub mod access_log;
 pub mod dashboard;
@@ -22,6 +22,7 @@ pub mod probe;
 pub mod report;
 pub mod request;
 pub mod rules;
+pub mod skipped;
 mod table;
 mod verdict;
 

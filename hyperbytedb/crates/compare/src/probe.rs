@@ -182,6 +182,12 @@ impl Expectation {
         }
     }
 
+    /// Returns true if the request is wrong on purpose, so that the error is the thing to compare.
+    #[must_use]
+    pub fn is_error(&self) -> bool {
+        self.status >= 400 || self.body.iter().any(|text| text == "error")
+    }
+
     /// The first thing that a reply lacks.
     #[must_use]
     pub fn unmet(&self, reply: &Reply) -> Option<Difference> {
@@ -239,7 +245,7 @@ impl Probe {
             headers,
             body,
             is_moving: self.needs == Needs::Clock,
-            kept_since: None,
+            ..Request::default()
         }
     }
 }

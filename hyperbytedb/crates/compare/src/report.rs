@@ -1,20 +1,11 @@
-//! The findings of an examination, for people and as JSON.
+//! The counts and the conclusion of an examination. The report serialises to JSON; `text.rs` formats it for people.
 
-use std::fmt::Write;
+mod text;
 
 use serde::Serialize;
-use serde_json::Value;
 
 use crate::examine::{Finding, Stage};
-use crate::rules::Rule;
 use crate::verdict::Verdict;
-
-/// Differences that are printed. JSON has all.
-const SHOWN: usize = 20;
-/// Differences that are printed of one answer.
-const SHOWN_OF_ONE: usize = 3;
-/// The longest printed value.
-const VALUE_LETTERS: usize = 160;
 
 /// The versions of the servers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -24,328 +15,194 @@ pub struct Versions {
     pub new: String,
 }
 
-/// How many questions had which answers.
+/// The number of queries by outcome.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub struct Counts {
+    /// The sum of `same`, `harmless` and `different`.
+    pub compared: usize,
     pub same: usize,
     pub harmless: usize,
     pub different: usize,
-    /// The old server disagrees with itself.
+    pub empty: usize,
+    pub refused: usize,
+    pub skipped: usize,
+    /// The old server gave no response, or a different one each time.
     pub unstable: usize,
+    /// Neither server gave a response.
     pub failed: usize,
-    /// The median and the 95th percentile of the old server in milliseconds.
+    /// The median and the 95th percentile of the old server's response times, in milliseconds.
     pub old_ms: Option<[f64; 2]>,
     pub new_ms: Option<[f64; 2]>,
+}
+
+/// The answer to whether clients can switch to the new server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Conclusion {
+    /// Data was compared, nothing differs, and nothing was left out.
+    Passed,
+    Different,
+    /// Nothing differs, but something that should have been compared was not.
+    Inconclusive,
+}
+
+/// What an examination collected.
+pub struct Evidence {
+    pub versions: Versions,
+    pub has_old: bool,
+    pub findings: Vec<Finding>,
+    pub notes: Vec<String>,
+    pub gaps: Vec<String>,
+    pub is_complete: bool,
 }
 
 /// The result of an examination.
 #[derive(Debug, Clone, Serialize)]
 pub struct Report {
     pub versions: Versions,
-    /// Three lines: how many answers are the same, what to do first, and how fast both are.
+    pub conclusion: Conclusion,
+    /// Three lines: the counts, the conclusion, and the response times.
     pub verdict: [String; 3],
     pub total: Counts,
     pub stages: Vec<(Stage, Counts)>,
     pub findings: Vec<Finding>,
-    /// Skipped checks, with the reasons.
+    /// Remarks that do not affect the conclusion.
     pub notes: Vec<String>,
-    /// False if the user stopped the examination.
+    /// False if the user interrupted the examination.
     pub is_complete: bool,
 }
 
 impl Counts {
-    fn of<'a>(findings: impl Iterator<Item = &'a Finding> + Clone) -> Self {
-        let count = |is_such: fn(&Verdict) -> bool| {
-            findings.clone().filter(|one| is_such(&one.verdict)).count()
+    fn new<'a>(findings: impl Iterator<Item = &'a Finding> + Clone) -> Self {
+        let mut counts = Self {
+            old_ms: percentiles(findings.clone().filter_map(|finding| finding.old_ms)),
+            new_ms: percentiles(findings.clone().filter_map(|finding| finding.new_ms)),
+            ..Self::default()
         };
-        let times = |time: fn(&Finding) -> Option<f64>| {
-            let mut times: Vec<f64> = findings.clone().filter_map(time).collect();
-            times.sort_by(f64::total_cmp);
-            let at = |part: usize| {
-                times.get((times.len() * part / 100).min(times.len().saturating_sub(1)))
-            };
-            Some([*at(50)?, *at(95)?])
-        };
-        Self {
-            same: count(|verdict| *verdict == Verdict::Same),
-            harmless: count(|verdict| matches!(verdict, Verdict::Harmless(_))),
-            different: count(|verdict| matches!(verdict, Verdict::Differs(_))),
-            unstable: count(|verdict| *verdict == Verdict::Unstable),
-            failed: count(|verdict| *verdict == Verdict::BothFailed),
-            old_ms: times(|finding| finding.old_ms),
-            new_ms: times(|finding| finding.new_ms),
+        for finding in findings {
+            counts.compared += usize::from(finding.verdict.is_compared());
+            *match finding.verdict {
+                Verdict::Same => &mut counts.same,
+                Verdict::Harmless(_) => &mut counts.harmless,
+                Verdict::Differs(_) => &mut counts.different,
+                Verdict::Empty => &mut counts.empty,
+                Verdict::Refused(_) => &mut counts.refused,
+                Verdict::Skipped(_) => &mut counts.skipped,
+                Verdict::Unstable => &mut counts.unstable,
+                Verdict::BothFailed => &mut counts.failed,
+            } += 1;
         }
+        counts
     }
 
-    fn questions(&self) -> usize {
-        self.same + self.harmless + self.different + self.unstable + self.failed
+    /// The queries for which it is unknown whether they work on the new server.
+    fn unverified(&self) -> usize {
+        self.refused + self.skipped + self.unstable + self.failed
     }
+
+    fn queries(&self) -> usize {
+        self.compared + self.empty + self.unverified()
+    }
+}
+
+/// The median and the 95th percentile.
+fn percentiles(times: impl Iterator<Item = f64>) -> Option<[f64; 2]> {
+    let mut times: Vec<f64> = times.collect();
+    times.sort_by(f64::total_cmp);
+    let percentile = |percent: usize| times.get(times.len() * percent / 100).copied();
+    Some([percentile(50)?, percentile(95)?])
 }
 
 impl Report {
     #[must_use]
-    pub fn new(
-        versions: Versions,
-        findings: Vec<Finding>,
-        notes: Vec<String>,
-        is_complete: bool,
-    ) -> Self {
-        let total = Counts::of(findings.iter());
+    pub fn new(evidence: Evidence) -> Self {
+        let findings = &evidence.findings;
+        let total = Counts::new(findings.iter());
         let stages = Stage::ALL.into_iter().filter_map(|stage| {
-            let counts = Counts::of(findings.iter().filter(|finding| finding.stage == stage));
-            (counts.questions() > 0).then_some((stage, counts))
+            let counts = Counts::new(findings.iter().filter(|finding| finding.stage == stage));
+            (counts.queries() > 0).then_some((stage, counts))
         });
-        let stages = stages.collect();
-        let verdict = [
-            outcome(&total, &findings),
-            first_step(&findings, !versions.old.is_empty(), is_complete),
-            speed(&total),
-        ];
+        let (conclusion, sentence) = conclude(&evidence, &total);
         Self {
-            versions,
-            verdict,
+            conclusion,
+            verdict: [summary(&total), sentence, response_times(&total)],
             total,
-            stages,
-            findings,
-            notes,
-            is_complete,
+            stages: stages.collect(),
+            versions: evidence.versions,
+            findings: evidence.findings,
+            notes: evidence.notes,
+            is_complete: evidence.is_complete,
         }
-    }
-
-    /// True if nothing that was asked differs but by a rule.
-    #[must_use]
-    pub fn may_switch(&self) -> bool {
-        self.total.different == 0
-    }
-
-    /// The report for people.
-    #[must_use]
-    pub fn text(&self) -> String {
-        let mut out = String::new();
-        // Writing to a string never fails.
-        let _written = self.write(&mut out);
-        out
-    }
-
-    fn write(&self, out: &mut String) -> std::fmt::Result {
-        if !self.versions.old.is_empty() {
-            writeln!(out, "old: {}", self.versions.old)?;
-        }
-        writeln!(out, "new: {}\n", self.versions.new)?;
-        writeln!(
-            out,
-            "{:<11}{:>6}{:>10}{:>11}{:>10}{:>8}{:>19}{:>19}",
-            "",
-            "SAME",
-            "HARMLESS",
-            "DIFFERENT",
-            "UNSTABLE",
-            "FAILED",
-            "OLD p50, p95 ms",
-            "NEW p50, p95 ms"
-        )?;
-        for (stage, counts) in &self.stages {
-            let times = |times: Option<[f64; 2]>| {
-                times.map_or("-".to_string(), |[half, most]| {
-                    format!("{half:.1}, {most:.1}")
-                })
-            };
-            writeln!(
-                out,
-                "{:<11}{:>6}{:>10}{:>11}{:>10}{:>8}{:>19}{:>19}",
-                stage.name(),
-                counts.same,
-                counts.harmless,
-                counts.different,
-                counts.unstable,
-                counts.failed,
-                times(counts.old_ms),
-                times(counts.new_ms)
-            )?;
-        }
-        let different = self
-            .findings
-            .iter()
-            .filter(|finding| matches!(finding.verdict, Verdict::Differs(_)));
-        for finding in different.clone().take(SHOWN) {
-            write_difference(out, finding)?;
-        }
-        let more = different.count().saturating_sub(SHOWN);
-        if more > 0 {
-            writeln!(out, "\n{more} more differences are in the report as JSON.")?;
-        }
-        let unsteady = self
-            .findings
-            .iter()
-            .filter(|finding| finding.verdict == Verdict::Unstable);
-        for finding in unsteady.take(SHOWN) {
-            let (name, question) = (on_a_line(&finding.name), on_a_line(&finding.question));
-            writeln!(
-                out,
-                "\nno steady answer of the old server: {name}\n  {}",
-                cut(&question, VALUE_LETTERS)
-            )?;
-        }
-        self.write_rules(out)?;
-        for (at, note) in self.notes.iter().enumerate() {
-            writeln!(
-                out,
-                "{}note: {}",
-                if at == 0 { "\n" } else { "" },
-                on_a_line(note)
-            )?;
-        }
-        writeln!(out, "\n{}", self.verdict.join("\n"))
-    }
-
-    fn write_rules(&self, out: &mut String) -> std::fmt::Result {
-        let mut rules: Vec<(&Rule, usize)> = Vec::new();
-        for finding in &self.findings {
-            let Verdict::Harmless(found) = &finding.verdict else {
-                continue;
-            };
-            for rule in found {
-                match rules.iter_mut().find(|(known, _)| known == rule) {
-                    Some((_, count)) => *count += 1,
-                    None => rules.push((rule, 1)),
-                }
-            }
-        }
-        for (at, (rule, count)) in rules.iter().enumerate() {
-            let before = if at == 0 { "\nharmless:\n" } else { "" };
-            writeln!(
-                out,
-                "{before}  {count} × {} ({})",
-                rule.sentence,
-                rule.link()
-            )?;
-        }
-        Ok(())
     }
 }
 
-fn write_difference(out: &mut String, finding: &Finding) -> std::fmt::Result {
-    let Verdict::Differs(differences) = &finding.verdict else {
-        return Ok(());
-    };
-    let time = |time: Option<f64>| time.map_or("-".to_string(), |time| format!("{time:.1} ms"));
-    writeln!(
-        out,
-        "\n{}: {}",
-        finding.stage.name(),
-        on_a_line(&finding.name)
-    )?;
-    writeln!(
-        out,
-        "  {}",
-        cut(&on_a_line(&finding.question), 4 * VALUE_LETTERS)
-    )?;
-    for difference in differences.iter().take(SHOWN_OF_ONE) {
-        writeln!(
-            out,
-            "  {}: {}",
-            on_a_line(&difference.path),
-            difference.sentence
-        )?;
-        writeln!(out, "    old: {}", shown(&difference.old))?;
-        writeln!(out, "    new: {}", shown(&difference.new))?;
-    }
-    if differences.len() > SHOWN_OF_ONE {
-        writeln!(out, "  and {} more", differences.len() - SHOWN_OF_ONE)?;
-    }
-    let advice = format!("{} {}", finding.meaning, finding.advice);
-    writeln!(
-        out,
-        "  {} ({}, {})",
-        advice.trim(),
-        time(finding.old_ms),
-        time(finding.new_ms)
-    )
+fn queries(count: usize) -> String {
+    format!("{count} {}", if count == 1 { "query" } else { "queries" })
 }
 
-fn shown(value: &Value) -> String {
-    match value {
-        Value::Null => "-".to_string(),
-        other => cut(&other.to_string(), VALUE_LETTERS),
-    }
-}
-
-fn cut(text: &str, letters: usize) -> String {
-    match text.char_indices().nth(letters) {
-        None => text.to_string(),
-        Some((end, _)) => format!("{}…", &text[..end]),
-    }
-}
-
-/// Names and statements may have several lines.
-fn on_a_line(text: &str) -> String {
-    text.split_whitespace().collect::<Vec<_>>().join(" ")
-}
-
-fn outcome(total: &Counts, findings: &[Finding]) -> String {
-    let rules = findings
-        .iter()
-        .filter_map(|finding| match &finding.verdict {
-            Verdict::Harmless(rules) => Some(rules),
-            _ => None,
-        });
-    let mut rules: Vec<&str> = rules.flatten().map(|rule| rule.id).collect();
-    rules.sort_unstable();
-    rules.dedup();
+fn summary(total: &Counts) -> String {
     let mut line = format!(
-        "{} questions: {} answered the same, {} with harmless differences ({} rules), {} differently",
-        total.questions(),
+        "{}: {} compared ({} equal, {} with harmless differences, {} different), {} empty, {} refused, {} skipped",
+        queries(total.queries()),
+        total.compared,
         total.same,
         total.harmless,
-        rules.len(),
-        total.different
+        total.different,
+        total.empty,
+        total.refused,
+        total.skipped
     );
-    for (count, what) in [
-        (
-            total.unstable,
-            "to which the old server has no steady answer",
-        ),
-        (total.failed, "that no server answered"),
-    ] {
+    for (count, label) in [(total.unstable, "unstable"), (total.failed, "failed")] {
         if count > 0 {
-            line.push_str(&format!(", {count} {what}"));
+            line.push_str(&format!(", {count} {label}"));
         }
     }
     line + "."
 }
 
-fn first_step(findings: &[Finding], has_old: bool, is_complete: bool) -> String {
-    let mut different = findings
-        .iter()
-        .filter(|finding| matches!(finding.verdict, Verdict::Differs(_)));
-    let Some(first) = different.next() else {
-        return match has_old {
-            _ if !is_complete => "Stopped before the end: run it again to know.".to_string(),
-            true => "You can switch: give your clients the new address.".to_string(),
-            false => {
-                "Clients find what they expect. Compare with your old server, too: --against URL."
-                    .to_string()
-            }
+fn conclude(evidence: &Evidence, total: &Counts) -> (Conclusion, String) {
+    let is_different = |finding: &&Finding| matches!(finding.verdict, Verdict::Differs(_));
+    if let Some(first) = evidence.findings.iter().find(is_different) {
+        let advice = match first.advice.as_str() {
+            "" => "If no setting explains it, report it with both responses.",
+            advice => advice,
         };
+        let name = text::on_one_line(&first.name);
+        let sentence =
+            format!("Do not switch yet. The first difference is in \"{name}\". {advice}");
+        return (Conclusion::Different, sentence);
+    }
+    let mut reasons = evidence.gaps.clone();
+    if total.unverified() > 0 {
+        reasons.push(format!(
+            "{} could not be compared (see above)",
+            queries(total.unverified())
+        ));
+    }
+    if !evidence.is_complete {
+        reasons = vec!["the run was interrupted".to_string()];
+    }
+    if !reasons.is_empty() {
+        let sentence = format!(
+            "Inconclusive: no difference was found, but {}.",
+            reasons.join(", and ")
+        );
+        return (Conclusion::Inconclusive, sentence);
+    }
+    let sentence = if evidence.has_old {
+        "You can switch: give your clients the new address."
+    } else {
+        "The node responds as clients expect. To compare it with InfluxDB, add --from URL."
     };
-    let advice = match first.advice.is_empty() {
-        true => {
-            "Look at the differences above; if no setting explains one, report it with both answers."
-        }
-        false => &first.advice,
-    };
-    format!("First: {advice} ({})", on_a_line(&first.name))
+    (Conclusion::Passed, sentence.to_string())
 }
 
-fn speed(total: &Counts) -> String {
-    let times = |[half, most]: [f64; 2]| format!("{half:.1} ms, {most:.1} ms");
-    match (total.old_ms, total.new_ms) {
-        (Some(old), Some(new)) => format!(
-            "Times (median, 95 of 100 below): old {}; new {}.",
-            times(old),
-            times(new)
-        ),
-        (_, Some(new)) => format!("Times (median, 95 of 100 below): {}.", times(new)),
-        _ => "No times were measured.".to_string(),
-    }
+fn response_times(total: &Counts) -> String {
+    let format = |[median, p95]: [f64; 2]| format!("{median:.1} ms, {p95:.1} ms");
+    let times = match (total.old_ms, total.new_ms) {
+        (Some(old), Some(new)) => format!("old {}; new {}", format(old), format(new)),
+        (_, Some(new)) => format(new),
+        _ => "none measured".to_string(),
+    };
+    format!("Response times (median, 95th percentile): {times}.")
 }

@@ -22,6 +22,8 @@ pub struct Request {
     pub kept_since: Option<i64>,
     /// The values of the answer change from one moment to the next, so that only its form can be compared.
     pub is_moving: bool,
+    /// Databases that only one server needs to list in `SHOW DATABASES`.
+    pub ignored_databases: Vec<String>,
 }
 
 /// The reply of a server.

@@ -12,6 +12,7 @@ use serde::Serialize;
 
 use crate::difference::Difference;
 use crate::verdict::Asked;
+pub(crate) use show::SERIES_OF_OTHER_POLICIES;
 
 /// A harmless difference.
 #[derive(Debug, Serialize)]

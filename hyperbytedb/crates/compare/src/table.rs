@@ -40,16 +40,19 @@ impl Place {
 
 /// Compares the series of a statement, matched by name and tags.
 pub fn compare_series(found: &mut Found, place: &Place, old: &[Series], new: &[Series]) {
-    let mut left: HashMap<String, VecDeque<usize>> = HashMap::new();
+    let mut left: HashMap<_, VecDeque<usize>> = HashMap::new();
     for (at, series) in new.iter().enumerate() {
-        left.entry(name_of(series)).or_default().push_back(at);
+        left.entry(series_key(series)).or_default().push_back(at);
     }
     let mut last = 0;
     let mut is_ordered = true;
     for series in old {
         let name = name_of(series);
         let path = format!("{}.series[{name}]", place.path);
-        let Some(at) = left.get_mut(&name).and_then(VecDeque::pop_front) else {
+        let Some(at) = left
+            .get_mut(&series_key(series))
+            .and_then(VecDeque::pop_front)
+        else {
             let rows = format!("{} rows", series.values.len());
             found.add(place.difference(Kind::MissingSeries, &path, rows.into(), Value::Null));
             continue;
@@ -79,6 +82,12 @@ pub fn compare_series(found: &mut Found, place: &Place, old: &[Series], new: &[S
     }
 }
 
+/// The identity of a series. A tag without a value is the same as no tag.
+fn series_key(series: &Series) -> (&str, Vec<(&String, &String)>) {
+    let tags = series.tags.iter().filter(|(_, value)| !value.is_empty());
+    (&series.name, tags.collect())
+}
+
 /// As in `"cpu",host=a`.
 fn name_of(series: &Series) -> String {
     let tags = series
@@ -89,6 +98,13 @@ fn name_of(series: &Series) -> String {
 }
 
 fn compare_tables(found: &mut Found, place: &Place, path: &str, old: &Series, new: &Series) {
+    if old.tags != new.tags {
+        let (old_name, new_name) = (name_of(old).into(), name_of(new).into());
+        found.add(Difference {
+            adds_no_values: old.tags.keys().all(|key| new.tags.contains_key(key)),
+            ..place.difference(Kind::EmptyTags, path, old_name, new_name)
+        });
+    }
     if old.partial != new.partial {
         let path = format!("{path}.partial");
         found.add(place.difference(Kind::Partial, &path, old.partial.into(), new.partial.into()));
@@ -124,12 +140,12 @@ fn compare_tables(found: &mut Found, place: &Place, path: &str, old: &Series, ne
     }
     for at in left.into_values().flatten() {
         let path = format!("{path}.columns[{at}]");
-        found.add(place.difference(
-            Kind::ExtraColumn,
-            &path,
-            Value::Null,
-            new.columns[at].as_str().into(),
-        ));
+        let name = new.columns[at].as_str().into();
+        let mut cells = new.values.iter().filter_map(|row| row.get(at));
+        found.add(Difference {
+            adds_no_values: cells.all(Value::is_null),
+            ..place.difference(Kind::ExtraColumn, &path, Value::Null, name)
+        });
     }
     if !common.is_sorted_by_key(|(_, new)| *new) {
         let path = format!("{path}.columns");

@@ -33,6 +33,20 @@ pub enum Verdict {
     Unstable,
     /// Neither server gave an answer that could be compared.
     BothFailed,
+    /// Neither server returned a value, which says nothing about whether they agree.
+    Empty,
+    /// Both servers returned an error, or one denied access. With the reason.
+    Refused(String),
+    /// The query was not sent. With the reason.
+    Skipped(String),
+}
+
+impl Verdict {
+    /// Returns true if the responses had content, so that the verdict is evidence for or against switching.
+    #[must_use]
+    pub fn is_compared(&self) -> bool {
+        matches!(self, Self::Same | Self::Harmless(_) | Self::Differs(_))
+    }
 }
 
 /// A request and both replies, for rules.
@@ -217,7 +231,14 @@ fn compare_results(found: &mut Found, old: Vec<StatementResult>, new: Vec<Statem
         ));
     }
     let is_typed = found.asked.old.header("content-type").contains("msgpack");
-    for (at, (old, new)) in old.into_iter().zip(new).enumerate() {
+    for (at, (mut old, mut new)) in old.into_iter().zip(new).enumerate() {
+        if found.asked.statements.get(at) == Some(&Statement::ShowDatabases) {
+            let ignored = &found.asked.request.ignored_databases;
+            for series in old.series.iter_mut().chain(&mut new.series) {
+                let is_ignored = |cell: &Value| ignored.iter().any(|name| cell == name);
+                series.values.retain(|row| !row.iter().any(is_ignored));
+            }
+        }
         let path = format!("results[{at}]");
         if found.asked.statements.get(at).is_some_and(tells_own_state) && old.error == new.error {
             continue;

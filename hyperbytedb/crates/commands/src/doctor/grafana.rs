@@ -1,68 +1,155 @@
-//! Dashboards from Grafana's API.
+//! Dashboards and library panels from Grafana's HTTP API.
 
+use std::collections::HashSet;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
-use compare::dashboard::Dashboard;
+use compare::dashboard::Dashboards;
+use compare::skipped::Skipped;
 use hyper::Method;
 use hyper::header::AUTHORIZATION;
 use serde_json::Value;
 use url::Url;
 
-use super::super::connection::{Connection, Session};
-use super::super::output::{Failed, warn};
-use super::DASHBOARDS_MAX;
+use crate::connection::{Connection, ConnectionError, Session, encode_parameter, is_access_denied};
+use crate::output::Failed;
 
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// The number of search results in one response.
+const PAGE_SIZE: usize = 1000;
+/// Grafana 12 answers a request for a dashboard of schema v2 with status 406 and a path that starts like this.
+const RESOURCE_API: &str = "/apis/dashboard.grafana.app/";
 
-/// Reads the dashboards that a token may read, or those that are open to all.
+struct Grafana {
+    url: String,
+    session: Session,
+    headers: Vec<(String, String)>,
+}
+
+/// A response with a failure status.
+#[derive(Debug, thiserror::Error)]
+#[error("Grafana at {url} rejected the request ({status}: {message}){}", self.advice())]
+struct Rejection {
+    url: String,
+    status: u16,
+    message: String,
+}
+
+impl Rejection {
+    fn advice(&self) -> &'static str {
+        if is_access_denied(self.status) {
+            "; give a token that can read dashboards with --grafana-token-file"
+        } else {
+            ""
+        }
+    }
+}
+
+/// Reads the dashboards in all folders that the token can read, or that are public. Those that Grafana lists but does
+/// not return are recorded as skipped.
 ///
 /// # Errors
-/// When Grafana does not answer, or refuses.
-pub fn dashboards(url: &Url, token: Option<&Path>) -> Result<Vec<Dashboard>, Failed> {
-    let mut headers = Vec::new();
-    if let Some(path) = token {
-        let token =
-            fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))?;
-        headers.push((
-            AUTHORIZATION.to_string(),
-            format!("Bearer {}", token.trim()),
-        ));
+/// When Grafana does not answer, or does not list its dashboards.
+pub fn dashboards(url: &Url, token_file: Option<&Path>) -> Result<Dashboards, Failed> {
+    let mut grafana = Grafana::connect(url, token_file)?;
+    let mut dashboards = Dashboards::default();
+    for entry in grafana.search()? {
+        let [uid, title, folder] =
+            ["uid", "title", "folderTitle"].map(|key| entry[key].as_str().unwrap_or_default());
+        let json = grafana.dashboard(uid)?;
+        add(&mut dashboards, title, folder, json);
     }
-    let mut session = Connection::to(url.as_str(), None)?.session()?;
-    let list = format!("/api/search?type=dash-db&limit={DASHBOARDS_MAX}");
-    let list: Value = serde_json::from_slice(&read(&mut session, &list, &headers)?)?;
-    let mut dashboards = Vec::new();
-    for entry in list.as_array().into_iter().flatten() {
-        let uid = entry["uid"].as_str().unwrap_or_default();
-        let content = read(
-            &mut session,
-            &format!("/api/dashboards/uid/{uid}"),
-            &headers,
-        )?;
-        match Dashboard::read(&content) {
-            Ok(dashboard) => dashboards.push(dashboard),
-            Err(error) => warn(&format!("dashboard {}: {error}", entry["title"])),
-        }
+    for uid in dashboards.missing_library_panels() {
+        let json = grafana.get(&format!("/api/library-elements/{}", encode_parameter(&uid)))?;
+        add(&mut dashboards, &format!("library panel {uid}"), "", json);
     }
     Ok(dashboards)
 }
 
-fn read(
-    session: &mut Session,
-    path: &str,
-    headers: &[(String, String)],
-) -> Result<Vec<u8>, Failed> {
-    let answer = session.exchange(Method::GET, path, headers, Bytes::new(), LIMIT)?;
-    let (head, body) = answer.into_parts();
-    let content = session.read_whole(body)?;
-    match head.status.is_success() {
-        true => Ok(content),
-        false => {
-            let text = String::from_utf8_lossy(&content);
-            Err(format!("Grafana refuses {path}: {} {}", head.status, text.trim()).into())
+fn add(dashboards: &mut Dashboards, name: &str, folder: &str, json: Result<Vec<u8>, Rejection>) {
+    let json = json.map_err(Failed::from);
+    if let Err(error) = json.and_then(|json| Ok(dashboards.add(folder, &json)?)) {
+        dashboards.skipped.push(Skipped::new(name, "", error));
+    }
+}
+
+impl Grafana {
+    fn connect(url: &Url, token_file: Option<&Path>) -> Result<Self, Failed> {
+        let mut headers = Vec::new();
+        if let Some(path) = token_file {
+            let token =
+                fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))?;
+            headers.push((
+                AUTHORIZATION.to_string(),
+                format!("Bearer {}", token.trim()),
+            ));
         }
+        let connection = Connection::to(url.as_str(), None)?;
+        Ok(Self {
+            url: connection.name(),
+            session: connection.session()?,
+            headers,
+        })
+    }
+
+    /// Lists the dashboards. A search without a folder covers all folders, nested ones included.
+    fn search(&mut self) -> Result<Vec<Value>, Failed> {
+        let mut entries = Vec::new();
+        let mut uids = HashSet::new();
+        for page in 1.. {
+            let json = self.get(&format!(
+                "/api/search?type=dash-db&limit={PAGE_SIZE}&page={page}"
+            ))??;
+            let hits: Vec<Value> = serde_json::from_slice(&json).map_err(|_| {
+                format!(
+                    "{} did not return a list of dashboards; check the URL in --grafana",
+                    self.url
+                )
+            })?;
+            let before = entries.len();
+            entries.extend(
+                hits.into_iter()
+                    .filter(|hit| uids.insert(hit["uid"].to_string())),
+            );
+            if entries.len() == before {
+                break;
+            }
+        }
+        Ok(entries)
+    }
+
+    fn dashboard(&mut self, uid: &str) -> Result<Result<Vec<u8>, Rejection>, ConnectionError> {
+        let response = self.get(&format!("/api/dashboards/uid/{}", encode_parameter(uid)))?;
+        let message = response.as_ref().err().map_or("", |error| &error.message);
+        match message
+            .split(' ')
+            .find(|word| word.starts_with(RESOURCE_API))
+        {
+            Some(path) => self.get(path),
+            None => Ok(response),
+        }
+    }
+
+    /// The outer error means that Grafana does not answer.
+    fn get(&mut self, path: &str) -> Result<Result<Vec<u8>, Rejection>, ConnectionError> {
+        let response =
+            self.session
+                .exchange(Method::GET, path, &self.headers, Bytes::new(), TIMEOUT)?;
+        let (head, body) = response.into_parts();
+        let body = self.session.read_whole(body)?;
+        if head.status.is_success() {
+            return Ok(Ok(body));
+        }
+        let document: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let message = document["message"]
+            .as_str()
+            .or(head.status.canonical_reason());
+        Ok(Err(Rejection {
+            url: self.url.clone(),
+            status: head.status.as_u16(),
+            message: message.unwrap_or_default().to_string(),
+        }))
     }
 }

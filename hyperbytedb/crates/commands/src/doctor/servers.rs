@@ -108,7 +108,7 @@ impl Here {
                 let pressed = runtime.block_on(tokio::signal::ctrl_c());
                 if pressed.is_ok() {
                     flag.store(true, Ordering::Relaxed);
-                    warn("stopping: the databases of the test are dropped");
+                    warn("stopping; the temporary databases are being dropped");
                 }
             });
         }
@@ -135,7 +135,7 @@ impl Surroundings for Here {
 
     fn hear(&mut self, stage: Stage, questions: usize) {
         if self.is_watched {
-            let questions = count(questions as u64, "question");
+            let questions = count(questions as u64, "request");
             warn(&format!("{}: {questions}", stage.name()));
         }
     }

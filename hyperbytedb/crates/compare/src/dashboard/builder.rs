@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{list, text_of};
+use super::{list, text};
 
 /// Builds the statement of a target.
 #[must_use]
@@ -46,12 +46,12 @@ pub fn build(target: &Value) -> Option<String> {
         query.push_str(" ORDER BY time DESC");
     }
     for (key, word) in [("limit", "LIMIT"), ("slimit", "SLIMIT")] {
-        let number = text_of(target, key);
+        let number = text(target, key);
         if !number.is_empty() {
             query.push_str(&format!(" {word} {number}"));
         }
     }
-    let zone = text_of(target, "tz");
+    let zone = text(target, "tz");
     if !zone.is_empty() {
         query.push_str(&format!(" tz('{zone}')"));
     }
@@ -59,14 +59,14 @@ pub fn build(target: &Value) -> Option<String> {
 }
 
 fn source(target: &Value) -> Option<String> {
-    let name = text_of(target, "measurement");
+    let name = text(target, "measurement");
     let is_regex = name.len() > 1 && name.starts_with('/') && name.ends_with('/');
     let name = match is_regex {
         true => name,
         false if name.is_empty() => return None,
         false => format!("\"{name}\""),
     };
-    Some(match text_of(target, "policy").as_str() {
+    Some(match text(target, "policy").as_str() {
         "" | "default" => name,
         policy => format!("\"{policy}\".{name}"),
     })
@@ -114,10 +114,11 @@ fn name(text: &str) -> String {
     }
 }
 
-fn condition((at, tag): (usize, &Value)) -> String {
-    let value = text_of(tag, "value");
+/// A condition on a tag, after `AND` or `OR` unless its index is 0.
+pub fn condition((at, tag): (usize, &Value)) -> String {
+    let value = text(tag, "value");
     let is_regex = value.len() > 1 && value.starts_with('/') && value.ends_with('/');
-    let operator = match text_of(tag, "operator").as_str() {
+    let operator = match text(tag, "operator").as_str() {
         "" if is_regex => "=~".to_string(),
         "" => "=".to_string(),
         "Is" => "=".to_string(),
@@ -128,10 +129,10 @@ fn condition((at, tag): (usize, &Value)) -> String {
         "=~" | "!~" | "<" | ">" | "<=" | ">=" => value,
         _ => format!("'{}'", value.replace('\\', "\\\\").replace('\'', "\\'")),
     };
-    let joined = match (at, text_of(tag, "condition").as_str()) {
+    let joined = match (at, text(tag, "condition").as_str()) {
         (0, _) => String::new(),
         (_, "") => "AND ".to_string(),
         (_, word) => format!("{word} "),
     };
-    format!("{joined}{} {operator} {value}", name(&text_of(tag, "key")))
+    format!("{joined}{} {operator} {value}", name(&text(tag, "key")))
 }

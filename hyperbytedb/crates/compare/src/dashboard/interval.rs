@@ -2,9 +2,6 @@
 
 use influxql::parse_duration;
 
-/// The points of a panel of usual width.
-const POINTS: i64 = 1000;
-
 /// Up to which length in milliseconds an interval becomes which round one.
 const ROUND: [(i64, i64); 27] = [
     (10, 1),
@@ -36,10 +33,10 @@ const ROUND: [(i64, i64); 27] = [
     (604_800_000, 86_400_000),
 ];
 
-/// The interval for a range in milliseconds, as text and in milliseconds. A panel may set the shortest one.
+/// The interval that divides a range in milliseconds into about `points` steps, as text and in milliseconds.
 #[must_use]
-pub fn interval(range: i64, shortest: &str) -> (String, i64) {
-    let exact = range / POINTS;
+pub fn interval(range: i64, points: i64, shortest: &str) -> (String, i64) {
+    let exact = range / points.max(1);
     let round = ROUND.iter().find(|(limit, _)| exact < *limit);
     let round = round.map_or(604_800_000, |(_, round)| *round);
     let shortest = parse_duration(shortest.trim_start_matches(['>', '='])).unwrap_or(0) / 1_000_000;

@@ -1,12 +1,45 @@
+use serde_json::json;
+
+use super::interval::interval;
 use super::*;
 
+/// 2023-11-14T22:13:20Z
+const FROM: i64 = 1_700_000_000_000;
+
+fn read(documents: &[&str]) -> Dashboards {
+    let mut all = Dashboards::default();
+    for document in documents {
+        all.add("", document.as_bytes()).unwrap();
+    }
+    all
+}
+
+fn panels(documents: &[&str]) -> Vec<Panel> {
+    let all = read(documents);
+    all.panels(&all.dashboards[0])
+}
+
 fn queries(text: &str) -> Vec<String> {
-    let dashboard = Dashboard::read(text.as_bytes()).unwrap();
-    dashboard
-        .panels
-        .into_iter()
-        .flat_map(|panel| panel.queries)
-        .collect()
+    let panels = panels(&[text]).into_iter();
+    panels.flat_map(|panel| panel.queries).collect()
+}
+
+/// The queries of a dashboard as they are sent, or why they are not. Each variable's query returns `rows`.
+fn interpolated(dashboard: &Value, rows: &[&str]) -> Vec<String> {
+    let all = read(&[&dashboard.to_string()]);
+    let dashboard = &all.dashboards[0];
+    let rows: Vec<String> = rows.iter().map(ToString::to_string).collect();
+    let mut scope = dashboard.scope(FROM, FROM + 3_600_000);
+    for variable in &dashboard.variables {
+        variable.bind(&mut scope, &rows);
+    }
+    let mut texts = Vec::new();
+    for panel in all.panels(dashboard) {
+        let scope = scope.for_panel(&panel);
+        let results = panel.queries.iter().map(|query| scope.interpolate(query));
+        texts.extend(results.map(|result| result.unwrap_or_else(|error| error.to_string())));
+    }
+    texts
 }
 
 #[test]
@@ -35,7 +68,7 @@ fn only_influxql_that_is_shown_counts() {
     let text = r#"{"rows": [{"panels": [{"datasource": "telegraf", "targets": [
         {"rawQuery": true, "query": "SELECT 1 FROM a"},
         {"rawQuery": true, "query": "SELECT 2 FROM a", "hide": true},
-        {"query": "from(bucket: \"a\")"},
+        {"query": "from(bucket: \"a\") |> last()"},
         {"expr": "up", "datasource": {"type": "prometheus"}}]}]}],
         "annotations": {"list": [{"name": "n", "query": "select text from notes where $timeFilter"}]}}"#;
     assert_eq!(
@@ -45,39 +78,152 @@ fn only_influxql_that_is_shown_counts() {
             "select text from notes where $timeFilter"
         ]
     );
-    assert_eq!(Dashboard::read(text.as_bytes()).unwrap().others, 2);
-    assert!(matches!(
-        Dashboard::read(b"{}"),
-        Err(DashboardError::NoPanels)
-    ));
-    assert!(matches!(
-        Dashboard::read(b"<html>"),
-        Err(DashboardError::Json(_))
-    ));
+    let panels = panels(&[text]);
+    assert_eq!(panels.iter().map(|panel| panel.unrelated).sum::<usize>(), 1);
+    let skipped: Vec<_> = panels.iter().flat_map(|panel| &panel.skipped).collect();
+    assert!(
+        matches!(&skipped[..], [flux] if flux.reason.contains("Flux")),
+        "{skipped:?}"
+    );
+    let add = |json: &[u8]| Dashboards::default().add("", json);
+    assert!(matches!(add(b"{}"), Err(DashboardError::UnknownFormat)));
+    assert!(matches!(add(b"[1]"), Err(DashboardError::UnknownFormat)));
+    assert!(matches!(add(b"<html>"), Err(DashboardError::Json(_))));
 }
 
 #[test]
-fn variables_are_written_as_their_place_wants_them() {
-    let text = r#"{"panels": [], "templating": {"list": [
-        {"name": "host", "type": "query", "query": "SHOW TAG VALUES WITH KEY = \"host\"", "multi": true, "current": {"value": ["$__all"]}, "regex": "/^(a.*)$/"},
-        {"name": "step", "type": "interval", "query": "1m,10m", "current": {"value": "10m"}},
-        {"name": "gone", "type": "query", "query": {"query": "SHOW MEASUREMENTS"}, "current": {"value": "lost"}},
-        {"name": "filter", "type": "adhoc"}]}}"#;
-    let dashboard = Dashboard::read(text.as_bytes()).unwrap();
-    let found = ["a.1".to_string(), "a2".to_string(), "b".to_string()];
-    let mut values = built_in(0, 3_600_000, "");
-    for variable in &dashboard.variables {
-        let found = match &variable.kind {
-            VariableKind::Query(_) => &found[..],
-            VariableKind::Fixed(fixed) => fixed,
-        };
-        values.insert(variable.name.clone(), variable.choose(found));
+fn references_are_interpolated_or_named() {
+    let variables = json!([
+        { "name": "later", "type": "custom", "query": "x-$room" },
+        { "name": "host", "type": "query", "query": "SHOW TAG VALUES WITH KEY = host", "multi": true,
+          "current": { "value": ["$__all"] }, "regex": "/^(A.*)$/i" },
+        { "name": "gone", "type": "query", "query": { "query": "SHOW MEASUREMENTS" }, "current": { "value": "lost" } },
+        { "name": "any", "type": "custom", "query": "a,b", "allValue": ".*", "current": { "value": "$__all" } },
+        { "name": "step", "type": "interval", "query": "1m,10m", "current": { "value": "10m" } },
+        { "name": "auto", "type": "interval", "query": "1m", "auto_count": 6, "current": { "value": "$__auto_interval_auto" } },
+        { "name": "room", "type": "custom", "query": "Hall : r1, Bed\\, bath : r2", "current": { "value": "r2" } },
+        { "name": "typed", "type": "textbox", "query": "default", "current": { "value": "typed" } },
+        { "name": "untouched", "type": "textbox", "query": "default", "current": {} },
+        { "name": "policy", "type": "constant", "query": "${VAR_POLICY}" },
+        { "name": "job", "type": "query", "query": "label_values(job)", "datasource": "${DS_PROM}" },
+        { "name": "filter", "type": "adhoc", "filters": [{ "key": "dc", "operator": "=", "value": "x" }] },
+    ]);
+    let inputs = json!([
+        { "name": "VAR_POLICY", "type": "constant", "value": "year" },
+        { "name": "DS_PROM", "type": "datasource", "pluginId": "prometheus" },
+    ]);
+    let undefined = |name: &str| InterpolationError::Undefined(name.to_string()).to_string();
+    for (text, wanted) in [
+        (
+            "h =~ /^$host$/ ${host:pipe} ${host:singlequote}",
+            r"SELECT h =~ /^(a\.1|a2)$/ a.1|a2 'a.1','a2'",
+        ),
+        (
+            "'$gone' AND h =~ /$gone/ AND h =~ /$any/",
+            r"SELECT 'a.1' AND h =~ /a\.1/ AND h =~ /.*/",
+        ),
+        (
+            "[[step]] $auto $__interval $__interval_ms",
+            "SELECT 10m 10m 5s 5000",
+        ),
+        ("$room ${room:text} $later", "SELECT r2 Bed, bath x-r2"),
+        (
+            "$typed $untouched $policy ${VAR_POLICY} $USD",
+            "SELECT typed default year year $USD",
+        ),
+        (
+            "$timeFilter",
+            "SELECT time >= 1700000000000ms and time <= 1700003600000ms AND \"dc\" = 'x'",
+        ),
+        (
+            "$__timezone ${__from} ${__to:date:seconds}",
+            "SELECT Asia/Tokyo 1700000000000 1700003600",
+        ),
+        (
+            "${__from:date} ${__to:date:iso}",
+            "SELECT 2023-11-14T22:13:20.000Z 2023-11-14T23:13:20.000Z",
+        ),
+        (
+            "${__from:date:YYYY-MM-DDTHH:mm:ss.SSSZ [week] Q}",
+            "SELECT 2023-11-15T07:13:20.000+09:00 week 4",
+        ),
+        (
+            "${__from:date:wo}",
+            "the format in ${__from:date:wo} is not supported",
+        ),
+        (
+            "${host:lucene}",
+            "the format in ${host:lucene} is not supported",
+        ),
+        ("${__user.login}", &undefined("__user.login")),
+        ("${VAR_OTHER}", &undefined("VAR_OTHER")),
+        (
+            "$job",
+            &InterpolationError::NoValue("job".to_string()).to_string(),
+        ),
+    ] {
+        let dashboard = json!({ "__inputs": inputs, "timezone": "Asia/Tokyo", "templating": { "list": variables },
+            "panels": [{ "targets": [{ "query": format!("SELECT {text}") }] }] });
+        assert_eq!(interpolated(&dashboard, &["a.1", "a2", "b"]), [wanted]);
     }
-    let query = "/^$host$/ ${host:pipe} ${host:singlequote} [[step]] $gone $other $timeFilter $__interval $__interval_ms";
+}
+
+#[test]
+fn library_panel_is_resolved_or_skipped() {
+    let dashboard = r#"{"panels": [{"libraryPanel": {"uid": "a"}}, {"libraryPanel": {"uid": "b"}}, {"libraryPanel": {"uid": "c", "name": "Lost"}}],
+        "__elements": {"a": {"uid": "a", "model": {"targets": [{"query": "SELECT a"}]}}}}"#;
+    let element = r#"{"result": {"uid": "b", "model": {"targets": [{"query": "SELECT b"}]}}}"#;
+    let panels = panels(&[dashboard, element]);
     assert_eq!(
-        filled(query, &values),
-        "/^(a\\.1|a2)$/ a.1|a2 'a.1','a2' 10m a.1 $other time >= 0ms and time <= 3600000ms 5s 5000"
+        [&panels[0].queries, &panels[1].queries],
+        [&["SELECT a"], &["SELECT b"]]
     );
+    assert_eq!(panels[2].skipped[0].name, "Lost");
+    assert!(
+        read(&[dashboard, element])
+            .missing_library_panels()
+            .iter()
+            .eq(["c"])
+    );
+}
+
+#[test]
+fn schema_v2_yields_same_queries_as_classic_model() {
+    let (panel, event) = (
+        "SELECT v FROM m WHERE h = '$h' AND t = '$t'",
+        "SELECT text FROM e WHERE h =~ /$h/",
+    );
+    let classic = json!({
+        "panels": [{ "type": "row", "repeat": "h" }, { "targets": [{ "query": panel }] }],
+        "annotations": { "list": [{ "target": { "query": event } }] },
+        "templating": { "list": [
+            { "name": "h", "type": "query", "query": "SHOW MEASUREMENTS", "current": { "value": "$__all" } },
+            { "name": "t", "type": "textbox", "query": "x" }] },
+    });
+    let wanted = [
+        "SELECT v FROM m WHERE h = 'a' AND t = 'x'",
+        "SELECT text FROM e WHERE h =~ /(a|b)/",
+    ];
+    assert_eq!(interpolated(&classic, &["a", "b"]), wanted);
+    let alpha = |spec: Value| json!({ "kind": "influxdb", "spec": spec });
+    let beta = |spec: Value| json!({ "kind": "DataQuery", "group": "influxdb", "spec": spec });
+    for query in [alpha, beta] {
+        let queries = json!([
+            { "spec": { "query": query(json!({ "query": panel })) } },
+            { "spec": { "query": query(json!({ "query": "SELECT hidden" })), "hidden": true } },
+        ]);
+        let grid = json!({ "spec": { "items": [{ "spec": { "element": { "name": "p" } } }] } });
+        let resource = json!({ "kind": "Dashboard", "spec": {
+            "elements": { "p": { "kind": "Panel", "spec": { "data": { "spec": { "queries": queries } } } } },
+            "layout": { "spec": { "rows": [{ "spec": { "repeat": { "value": "h" }, "layout": grid } }] } },
+            "annotations": [{ "spec": { "query": query(json!({ "query": event })) } }],
+            "variables": [
+                { "kind": "QueryVariable", "spec": { "name": "h", "current": { "value": "$__all" },
+                    "query": query(json!({ "__legacyStringValue": "SHOW MEASUREMENTS" })) } },
+                { "kind": "TextVariable", "spec": { "name": "t", "query": "x" } }],
+        } });
+        assert_eq!(interpolated(&resource, &["a", "b"]), wanted);
+    }
 }
 
 #[test]
@@ -91,6 +237,6 @@ fn intervals_are_round_and_not_too_short() {
         (i64::MAX, "", "7d"),
         (0, "", "1ms"),
     ] {
-        assert_eq!(interval(range, shortest).0, wanted, "{range}");
+        assert_eq!(interval(range, 1000, shortest).0, wanted, "{range}");
     }
 }

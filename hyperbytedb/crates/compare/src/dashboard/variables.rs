@@ -1,214 +1,288 @@
-//! A dashboard's variables, and how Grafana puts their values into a query.
+//! The variables of a dashboard: their options, and which of them Grafana selects when the dashboard is opened.
 
-use std::collections::BTreeMap;
-use std::sync::LazyLock;
+use std::collections::{BTreeSet, HashSet};
 
-use regex::{Captures, Regex};
-use serde_json::Value;
+use regex::{Regex, RegexBuilder};
+use serde_json::{Value, json};
 
-use super::{list, text_of};
+use super::panel::{DataSources, Target};
+use super::scope::{InterpolationError, Scope, Selection, references};
+use super::{interval, list, text};
+use crate::skipped::Skipped;
 
-/// The text by which Grafana keeps the choice of all values.
+/// The saved value that stands for all options.
 const ALL: &str = "$__all";
-/// Values that are put into one query.
-const VALUES_MAX: usize = 100;
-
-/// The values of variables, and whether several may be chosen.
-pub type Values = BTreeMap<String, (Vec<String>, bool)>;
+/// The prefix of the saved value that stands for an automatic interval.
+const AUTO: &str = "$__auto";
+/// The number of options that "All" selects.
+const ALL_OPTIONS_MAX: usize = 100;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Variable {
     pub name: String,
-    pub kind: VariableKind,
-    /// The selection when the dashboard was saved.
-    chosen: Vec<String>,
-    /// Stands for all values, if it is set.
-    all: String,
-    /// Several values, or all, may be chosen.
-    is_multiple: bool,
-    /// Picks a part of each value.
-    pattern: Option<String>,
+    /// A part of the definition that is not understood.
+    pub skipped: Option<Skipped>,
+    source: OptionSource,
+    /// The values that were selected when the dashboard was saved.
+    saved: Vec<String>,
+    /// Replaces the list of options when "All" is selected, unless it is empty.
+    all_value: String,
+    /// A JavaScript regular expression that filters the options or extracts a part of each.
+    filter: String,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub enum VariableKind {
-    /// The values come from the database.
+enum OptionSource {
+    /// An InfluxQL query.
     Query(String),
-    Fixed(Vec<String>),
+    /// Comma-separated options, each `value` or `text : value`.
+    Csv(String),
+    /// A JSON array of strings, or of objects with `text` and `value`.
+    Json(String),
+    /// The time range divided into a number of steps, with a minimum.
+    AutoInterval(i64, String),
+    /// A constant or a text box.
+    Text(String),
+    /// Only Grafana can list the options.
+    Unknown,
+}
+
+/// An entry of a variable's drop-down list.
+#[derive(Clone)]
+struct VariableOption {
+    text: String,
+    value: String,
+}
+
+impl VariableOption {
+    fn new(text: &str, value: &str) -> Self {
+        Self {
+            text: text.to_string(),
+            value: value.to_string(),
+        }
+    }
+
+    fn plain(value: &str) -> Self {
+        Self::new(value, value)
+    }
 }
 
 impl Variable {
-    pub(super) fn read(value: &Value) -> Option<Self> {
-        let texts = |value: &Value| -> Vec<String> {
-            match value {
-                Value::String(text) => vec![text.clone()],
-                Value::Array(items) => items
-                    .iter()
-                    .filter_map(Value::as_str)
-                    .map(str::to_string)
-                    .collect(),
-                _ => Vec::new(),
+    /// `None` for ad hoc filters, which have no value.
+    pub(super) fn from_classic(definition: &Value, sources: &DataSources) -> Option<Self> {
+        let name = text(definition, "name");
+        let current = &definition["current"];
+        let saved = list(current, "value").iter().chain([&current["value"]]);
+        let saved: Vec<String> = saved.filter_map(scalar).collect();
+        let (query, filter) = (text(definition, "query"), text(definition, "regex"));
+        let mut skipped = None;
+        let source = match definition["type"].as_str().unwrap_or("query") {
+            "adhoc" => return None,
+            "query" => match classify_query(definition, sources) {
+                Target::InfluxQl(query) => {
+                    if references(&filter).next().is_none() && compile(&filter).is_none() {
+                        let reason = "its regular expression is not supported, so its options were not filtered";
+                        skipped = Some(Skipped::new(&name, &filter, reason));
+                    }
+                    OptionSource::Query(query)
+                }
+                Target::Unsupported(query, reason) => {
+                    skipped = Some(Skipped::new(&name, query, reason));
+                    OptionSource::Unknown
+                }
+                Target::Unrelated | Target::Inert => OptionSource::Unknown,
+            },
+            "interval" if saved.iter().any(|value| value.starts_with(AUTO)) => {
+                let steps = text(definition, "auto_count").parse().unwrap_or(30);
+                OptionSource::AutoInterval(steps, text(definition, "auto_min"))
             }
+            "custom" if definition["valuesFormat"] == "json" => OptionSource::Json(query),
+            "custom" | "interval" => OptionSource::Csv(query),
+            "constant" if !query.is_empty() => OptionSource::Text(query),
+            // The query of a text box is only its default.
+            "constant" | "textbox" => OptionSource::Text(saved.first().cloned().unwrap_or(query)),
+            _ => OptionSource::Unknown,
         };
-        let query = match &value["query"] {
-            Value::Object(form) => form
-                .get("query")
-                .and_then(Value::as_str)
-                .unwrap_or_default()
-                .to_string(),
-            _ => text_of(value, "query"),
-        };
-        let kind = match value["type"].as_str()? {
-            "query" => VariableKind::Query(query),
-            "custom" | "interval" => VariableKind::Fixed(
-                query
-                    .split(',')
-                    .map(|text| text.trim().to_string())
-                    .collect(),
-            ),
-            "constant" | "textbox" => VariableKind::Fixed(vec![query]),
-            // Filters for all panels, and data sources.
-            _ => return None,
-        };
-        let is_set = |key| value[key] == Value::Bool(true);
         Some(Self {
-            name: text_of(value, "name"),
-            kind,
-            chosen: texts(&value["current"]["value"]),
-            all: text_of(value, "allValue"),
-            is_multiple: is_set("multi") || is_set("includeAll"),
-            pattern: Some(text_of(value, "regex")).filter(|pattern| !pattern.is_empty()),
+            name,
+            skipped,
+            source,
+            saved,
+            all_value: text(definition, "allValue"),
+            filter,
         })
     }
 
-    /// The values that a query gets, of those that there are.
+    /// The InfluxQL that lists the options, if there is any.
     #[must_use]
-    pub fn choose(&self, found: &[String]) -> (Vec<String>, bool) {
-        let found = self.picked(found);
-        if self.chosen.iter().any(|chosen| chosen == ALL) {
-            return match self.all.is_empty() {
-                true => (
-                    found.into_iter().take(VALUES_MAX).collect(),
-                    self.is_multiple,
-                ),
-                // Goes into the query as it is.
-                false => (vec![self.all.clone()], false),
-            };
-        }
-        let known = self
-            .chosen
-            .iter()
-            .filter(|chosen| found.is_empty() || found.contains(chosen));
-        let known: Vec<String> = known.cloned().collect();
-        match known.is_empty() {
-            true => (found.into_iter().take(1).collect(), self.is_multiple),
-            false => (known, self.is_multiple),
+    pub fn query(&self) -> Option<&str> {
+        match &self.source {
+            OptionSource::Query(query) => Some(query),
+            _ => None,
         }
     }
 
-    /// The values that the variable's pattern leaves.
-    fn picked(&self, found: &[String]) -> Vec<String> {
-        let pattern = self
-            .pattern
-            .as_deref()
-            .map(|pattern| pattern.trim_matches('/'));
-        // Patterns of browsers know more than these.
-        let Some(pattern) = pattern.and_then(|pattern| Regex::new(pattern).ok()) else {
-            return found.to_vec();
-        };
-        let pick = |text: &String| {
-            let captures = pattern.captures(text)?;
-            Some(
-                captures
-                    .get(1)
-                    .map_or(text.as_str(), |part| part.as_str())
-                    .to_string(),
-            )
-        };
-        let mut picked: Vec<String> = found.iter().filter_map(pick).collect();
-        picked.dedup();
-        picked
+    /// Adds this variable to a scope. `rows` are the values that [`Variable::query`] returned.
+    pub fn bind(&self, scope: &mut Scope, rows: &[String]) {
+        let selection = self.select(scope, rows);
+        scope.insert(&self.name, selection);
     }
-}
 
-/// Puts values in the places of `$name`, `${name}`, `${name:format}` and `[[name]]`. Unknown names stay.
-#[must_use]
-pub fn filled(query: &str, values: &Values) -> String {
-    static PLACES: LazyLock<Option<Regex>> = LazyLock::new(|| {
-        Regex::new(r"\$(\w+)|\$\{(\w+)(?:\.\w+)?(?::(\w+))?\}|\[\[(\w+)(?::(\w+))?\]\]").ok()
-    });
-    let fill = |found: &Captures| {
-        let part = |numbers: &[usize]| {
-            numbers
-                .iter()
-                .find_map(|number| found.get(*number))
-                .map(|part| part.as_str())
-        };
-        let value = part(&[1, 2, 4]).and_then(|name| values.get(name));
-        match value {
-            Some((values, is_multiple)) => written(values, part(&[3, 5]), *is_multiple),
-            None => found[0].to_string(),
+    fn select(&self, scope: &Scope, rows: &[String]) -> Result<Selection, InterpolationError> {
+        let wants_all = self.saved.iter().any(|value| value == ALL);
+        if wants_all && !self.all_value.is_empty() {
+            return Ok(Selection::verbatim(scope.interpolate(&self.all_value)?));
         }
-    };
-    match &*PLACES {
-        Some(places) => places.replace_all(query, fill).into_owned(),
-        None => query.to_string(),
-    }
-}
-
-/// Values in a format of Grafana. Without one, those of a choice of several are a part of a regular expression.
-fn written(values: &[String], format: Option<&str>, is_multiple: bool) -> String {
-    let joined = |separator: &str, write: &dyn Fn(&String) -> String| {
-        values.iter().map(write).collect::<Vec<_>>().join(separator)
-    };
-    match format {
-        Some("regex") => in_pattern(values),
-        Some("pipe") => joined("|", &String::clone),
-        Some("singlequote" | "sqlstring") => {
-            joined(",", &|value| format!("'{}'", value.replace('\'', "\\'")))
+        let mut options = self.options(scope, rows)?;
+        if wants_all {
+            options.truncate(ALL_OPTIONS_MAX);
+        } else if options.is_empty() {
+            let saved = self.saved.iter();
+            options.extend(saved.map(|value| VariableOption::plain(value)));
+        } else if options.iter().any(|one| self.saved.contains(&one.value)) {
+            options.retain(|one| self.saved.contains(&one.value));
+        } else {
+            options.truncate(1);
         }
-        Some("doublequote") => joined(",", &|value| format!("\"{}\"", value.replace('"', "\\\""))),
-        None if is_multiple => in_pattern(values),
-        _ => joined(",", &String::clone),
+        if options.is_empty() && self.source == OptionSource::Unknown {
+            return Err(InterpolationError::NoValue(self.name.clone()));
+        }
+        let (texts, values) = options.into_iter().map(|one| (one.text, one.value)).unzip();
+        Ok(Selection::new(values, texts))
     }
-}
 
-fn in_pattern(values: &[String]) -> String {
-    let escaped = |value: &String| regex::escape(value).replace('/', "\\/").replace("\\-", "-");
-    match values {
-        [value] => escaped(value),
-        _ => format!(
-            "({})",
-            values.iter().map(escaped).collect::<Vec<_>>().join("|")
-        ),
-    }
-}
-
-/// The values that a variable finds in an answer: the last text of each row, as Grafana takes them.
-#[must_use]
-pub fn values_in(answer: &Value) -> Vec<String> {
-    let series = list(answer, "results")
-        .iter()
-        .flat_map(|result| list(result, "series"));
-    let rows = series.flat_map(|series| {
-        let columns = list(series, "columns");
-        let at = columns.iter().position(|name| {
-            name == "value" || name == "tagKey" || name == "fieldKey" || name == "name"
-        });
-        let at = at.unwrap_or(usize::from(
-            columns.first().is_some_and(|name| name == "time"),
-        ));
-        list(series, "values")
-            .iter()
-            .filter_map(move |row| row.get(at))
-    });
-    let mut values: Vec<String> = rows
-        .map(|cell| {
-            cell.as_str()
-                .map_or_else(|| cell.to_string(), str::to_string)
+    fn options(
+        &self,
+        scope: &Scope,
+        rows: &[String],
+    ) -> Result<Vec<VariableOption>, InterpolationError> {
+        Ok(match &self.source {
+            OptionSource::Query(_) => filtered(rows, &scope.interpolate(&self.filter)?),
+            OptionSource::Csv(csv) => csv_options(&scope.interpolate(csv)?),
+            OptionSource::Json(json) => json_options(json),
+            OptionSource::AutoInterval(steps, minimum) => {
+                let (interval, _) = interval::interval(scope.range(), *steps, minimum);
+                vec![VariableOption::plain(&interval)]
+            }
+            OptionSource::Text(text) => vec![VariableOption::plain(&scope.interpolate(text)?)],
+            OptionSource::Unknown => Vec::new(),
         })
-        .collect();
-    values.sort_unstable();
-    values.dedup();
-    values
+    }
+
+    /// The names of the other variables that the definition refers to.
+    fn dependencies(&self) -> BTreeSet<String> {
+        let definition = match &self.source {
+            OptionSource::Query(text) | OptionSource::Csv(text) | OptionSource::Text(text) => text,
+            _ => "",
+        };
+        let texts = [definition, &self.filter, &self.all_value];
+        let names = texts.into_iter().flat_map(references);
+        names
+            .filter(|name| *name != self.name)
+            .map(str::to_string)
+            .collect()
+    }
+}
+
+/// Sorts variables so that each follows those it refers to. Otherwise, and in a cycle, they keep their order.
+pub fn in_dependency_order(variables: Vec<Variable>) -> Vec<Variable> {
+    let mut unsorted: HashSet<String> = variables.iter().map(|one| one.name.clone()).collect();
+    let with_dependencies = |variable: Variable| (variable.dependencies(), variable);
+    let mut pending: Vec<_> = variables.into_iter().map(with_dependencies).collect();
+    let mut sorted = Vec::new();
+    while !pending.is_empty() {
+        let is_ready = |names: &BTreeSet<String>| !names.iter().any(|name| unsorted.contains(name));
+        let next = pending.iter().position(|(names, _)| is_ready(names));
+        let (_, variable) = pending.remove(next.unwrap_or(0));
+        unsorted.remove(&variable.name);
+        sorted.push(variable);
+    }
+    sorted
+}
+
+/// The query of a variable is a string, or a target as in a panel.
+fn classify_query(definition: &Value, sources: &DataSources) -> Target {
+    match &definition["query"] {
+        Value::String(query) => sources.classify(&json!({ "query": query }), definition),
+        target => sources.classify(target, definition),
+    }
+}
+
+fn scalar(value: &Value) -> Option<String> {
+    match value {
+        Value::String(text) => Some(text.clone()),
+        Value::Number(_) | Value::Bool(_) => Some(value.to_string()),
+        _ => None,
+    }
+}
+
+fn csv_options(csv: &str) -> Vec<VariableOption> {
+    // A backslash protects a comma; NUL stands in for it while the list is split.
+    let protected = csv.replace("\\,", "\0");
+    let entries = protected.split(',').filter(|entry| !entry.is_empty());
+    let option = |entry: &str| {
+        let entry = entry.replace('\0', ",");
+        let (text, value) = entry.rsplit_once(" : ").unwrap_or((&entry, &entry));
+        VariableOption::new(text.trim(), value.trim())
+    };
+    entries.map(option).collect()
+}
+
+fn json_options(json: &str) -> Vec<VariableOption> {
+    let entries: Vec<Value> = serde_json::from_str(json).unwrap_or_default();
+    let option = |entry: &Value| {
+        let value = scalar(entry).or_else(|| scalar(&entry["value"]))?;
+        let text = entry["text"].as_str().unwrap_or(&value);
+        Some(VariableOption::new(text, &value))
+    };
+    entries.iter().filter_map(option).collect()
+}
+
+/// Compiles `/pattern/flags`, or a bare pattern that must match the whole text. `None` for syntax that only JavaScript
+/// has, such as lookahead.
+fn compile(filter: &str) -> Option<Regex> {
+    let literal = filter
+        .strip_prefix('/')
+        .and_then(|rest| rest.rsplit_once('/'));
+    let (pattern, flags) = match literal {
+        Some((pattern, flags)) => (pattern.to_string(), flags),
+        None if filter.is_empty() => (String::new(), ""),
+        None => (format!("^{filter}$"), ""),
+    };
+    let mut builder = RegexBuilder::new(&pattern);
+    builder.case_insensitive(flags.contains('i')).build().ok()
+}
+
+fn filtered(rows: &[String], filter: &str) -> Vec<VariableOption> {
+    let Some(filter) = compile(filter) else {
+        return rows.iter().map(|row| VariableOption::plain(row)).collect();
+    };
+    let options = rows.iter().filter_map(|row| {
+        let captures = filter.captures(row)?;
+        let value = captures.name("value").or(captures.name("text"));
+        let value = value
+            .or(captures.get(1))
+            .map_or(&**row, |part| part.as_str());
+        let text = captures.name("text").map_or(value, |part| part.as_str());
+        Some(VariableOption::new(text, value))
+    });
+    let mut seen = HashSet::new();
+    options
+        .filter(|one| seen.insert(one.value.clone()))
+        .collect()
+}
+
+/// The options in the response to a variable's query, sorted. Grafana takes them from one column.
+#[must_use]
+pub fn values_in(response: &Value) -> Vec<String> {
+    let results = list(response, "results").iter();
+    let series = results.flat_map(|result| list(result, "series"));
+    let cells = series.flat_map(|series| {
+        let columns = list(series, "columns");
+        let is_pair = columns.first().is_some_and(|name| name == "time")
+            || columns.get(1).is_some_and(|name| name == "value");
+        let rows = list(series, "values").iter();
+        rows.filter_map(move |row| scalar(&row[usize::from(is_pair)]))
+    });
+    cells.collect::<BTreeSet<_>>().into_iter().collect()
 }

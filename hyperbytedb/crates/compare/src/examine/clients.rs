@@ -2,42 +2,76 @@
 
 use influxql::quote_ident;
 
+use super::judge::error_message;
 use super::question::Question;
 use super::{Examination, ExamineError, Options, Side, Stage};
 use crate::probe::{Client, Names, Needs, Probe, clients};
 use crate::request::{FORM, Request};
+use crate::skipped::Skipped;
+
+/// The clients that `--only` selects; all if `wanted` is empty.
+pub fn selected(wanted: &[String]) -> Result<Vec<Client>, ExamineError> {
+    let mut clients = clients()?;
+    let matches = |client: &Client, name: &String| {
+        client.id == name || client.name.to_lowercase().contains(&name.to_lowercase())
+    };
+    let is_unknown = |name: &&String| !clients.iter().any(|client| matches(client, name));
+    if let Some(name) = wanted.iter().find(is_unknown) {
+        let known: Vec<&str> = clients.iter().map(|client| client.id).collect();
+        return Err(ExamineError::UnknownClient {
+            name: name.clone(),
+            known: known.join(", "),
+        });
+    }
+    clients.retain(|client| wanted.is_empty() || wanted.iter().any(|name| matches(client, name)));
+    Ok(clients)
+}
 
 impl Examination<'_> {
-    pub(super) fn ask_as_clients(&mut self, options: &Options) -> Result<(), ExamineError> {
-        let mut clients = clients().unwrap_or_else(|error| {
-            self.notes
-                .push(format!("clients were not imitated: {error}"));
-            Vec::new()
-        });
-        let is_chosen = |client: &Client| {
-            let name = client.name.to_lowercase();
-            options
-                .clients
-                .iter()
-                .any(|wanted| client.id == wanted || name.contains(&wanted.to_lowercase()))
-        };
-        clients.retain(|client| options.clients.is_empty() || is_chosen(client));
-        match self.names()? {
-            Some(names) => {
-                let clocks_agree = self.clocks_agree;
-                let is_reading = |needs| needs == Needs::Read || needs == Needs::Clock && clocks_agree;
-                self.ask_all(questions(&clients, &names, is_reading))?;
-            }
-            None => self.notes.push(
-                "clients were not imitated: no measurement has points, a tag and a field with numbers".to_string(),
-            ),
+    pub(super) fn ask_as_clients(
+        &mut self,
+        clients: &[Client],
+        options: &Options,
+    ) -> Result<(), ExamineError> {
+        let first = self.findings.len();
+        self.ask_reads(clients)?;
+        self.ask_writes(clients, options)?;
+        // Without an old server, these are the only requests that show anything about the node.
+        if !self.sides.has_old() || !options.clients.is_empty() {
+            self.require_comparison(first, "no request of a client was checked");
         }
+        Ok(())
+    }
+
+    fn ask_reads(&mut self, clients: &[Client]) -> Result<(), ExamineError> {
+        let Some(names) = self.names()? else {
+            let reason =
+                "they need a measurement with a numeric field in a default retention policy";
+            self.skip(
+                Stage::Clients,
+                Skipped::new("the queries of clients", "", reason),
+            );
+            return Ok(());
+        };
+        let clocks_agree = self.clocks_agree;
+        let is_reading = |needs| needs == Needs::Read || needs == Needs::Clock && clocks_agree;
+        self.ask_all(questions(clients, &names, is_reading))?;
+        for question in questions(clients, &names, |needs| {
+            needs == Needs::Clock && !clocks_agree
+        }) {
+            let reason = "it uses now(), and the clocks of the servers differ";
+            self.skip(Stage::Clients, Skipped::new(question.name, "", reason));
+        }
+        Ok(())
+    }
+
+    fn ask_writes(&mut self, clients: &[Client], options: &Options) -> Result<(), ExamineError> {
         let Some(scratch) = options.scratch.clone() else {
             let writes = clients.iter().flat_map(|client| &client.probes);
             let writes = writes.filter(|probe| probe.needs == Needs::Scratch).count();
             if writes > 0 {
                 self.notes.push(format!(
-                    "{writes} questions that write were not asked: --write-test asks them, in a database of their own"
+                    "writes were not tested; --write-test sends {writes} more requests to a temporary database"
                 ));
             }
             return Ok(());
@@ -51,16 +85,25 @@ impl Examination<'_> {
         };
         let asked = self.write(
             &scratch,
-            questions(&clients, &names, |needs| needs == Needs::Scratch),
+            questions(clients, &names, |needs| needs == Needs::Scratch),
         );
         // Whatever happened, both servers get rid of it.
         let dropped = self.change(&format!("DROP DATABASE {}", quote_ident(&scratch)));
-        asked.and(dropped)
+        asked?;
+        self.notes.extend(dropped?);
+        Ok(())
     }
 
     /// Asks in turn, since a question may read what an earlier one wrote.
     fn write(&mut self, scratch: &str, questions: Vec<Question>) -> Result<(), ExamineError> {
-        self.change(&format!("CREATE DATABASE {}", quote_ident(scratch)))?;
+        let failures = self.change(&format!("CREATE DATABASE {}", quote_ident(scratch)))?;
+        if !failures.is_empty() {
+            self.skip(
+                Stage::Clients,
+                Skipped::new("--write-test", "", failures.join("; ")),
+            );
+            return Ok(());
+        }
         self.sides
             .surroundings
             .hear(Stage::Clients, questions.len());
@@ -74,7 +117,9 @@ impl Examination<'_> {
         Ok(())
     }
 
-    fn change(&mut self, statement: &str) -> Result<(), ExamineError> {
+    /// Executes a statement on both servers, and describes each failure.
+    fn change(&mut self, statement: &str) -> Result<Vec<String>, ExamineError> {
+        let mut failures = Vec::new();
         let request = Request {
             method: "POST".to_string(),
             headers: vec![("Content-Type".to_string(), FORM.to_string())],
@@ -83,16 +128,16 @@ impl Examination<'_> {
         for side in [Side::Old, Side::New] {
             if side == Side::New || self.sides.has_old() {
                 let reply = self.sides.ask(side, &request)?;
-                let reason = match reply {
-                    Ok(reply) if reply.status == 200 => continue,
-                    Ok(reply) => String::from_utf8_lossy(&reply.body).trim().to_string(),
-                    Err(reason) => reason.to_string(),
+                let error = match reply {
+                    Ok(reply) => error_message(&reply),
+                    Err(reason) => Some(reason.to_string()),
                 };
-                self.notes
-                    .push(format!("{statement} on the {side} server: {reason}"));
+                failures.extend(
+                    error.map(|error| format!("{statement} failed on the {side} server: {error}")),
+                );
             }
         }
-        Ok(())
+        Ok(failures)
     }
 }
 

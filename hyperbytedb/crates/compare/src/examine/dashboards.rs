@@ -1,104 +1,216 @@
-//! Examines the queries of dashboards, for an hour, a day and a week.
+//! Replays the queries of dashboards for the last hour, day and week.
+//!
+//! A dashboard names a data source, and only Grafana knows which database that is. So each query goes to a database
+//! that has its measurement, preferably the one that has most measurements of the dashboard.
 
-use influxql::ast::MeasurementName;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashMap, HashSet};
+
 use influxql::parse_query;
 
 use super::question::Question;
-use super::schema::measurements;
+use super::schema::{Schema, measurements};
 use super::{Examination, ExamineError, Options, Stage};
-use crate::dashboard::{Dashboard, Values, VariableKind, built_in, filled, values_in};
+use crate::dashboard::{Dashboard, Panel, Scope, values_in};
 use crate::request::Request;
+use crate::skipped::Skipped;
 
-/// The ranges of time in milliseconds.
+/// The time ranges, with their lengths in milliseconds.
 const RANGES: [(&str, i64); 3] = [
     ("1 h", 3_600_000),
     ("24 h", 86_400_000),
     ("7 d", 604_800_000),
 ];
-/// Questions of all dashboards together.
-const QUESTIONS_MAX: usize = 5000;
+
+/// The queries of one dashboard.
+#[derive(Default)]
+struct Plan {
+    title: String,
+    /// For queries whose measurement does not decide it.
+    database: String,
+    questions: Vec<Question>,
+    skipped: Vec<Skipped>,
+    /// The names and texts of the queries so far. One that does not depend on the time range counts once.
+    seen: HashSet<(String, String)>,
+    /// The results of the variables' queries, by their text.
+    options: HashMap<String, Vec<String>>,
+}
+
+impl Plan {
+    /// Adds a query of a panel or a variable. Returns its request, unless it had to be skipped.
+    fn add(
+        &mut self,
+        schema: &Schema,
+        (name, range): (&str, &str),
+        query: &str,
+        scope: &Scope,
+    ) -> Option<Request> {
+        let text = match scope.interpolate(query) {
+            Ok(text) => text,
+            Err(error) => {
+                self.skip(Skipped::new(name, query, error));
+                return None;
+            }
+        };
+        let candidates = databases_for(schema, &text);
+        let other = candidates
+            .first()
+            .filter(|_| !candidates.contains(&&*self.database));
+        let request = Request::query(other.unwrap_or(&&*self.database), "ms", &text);
+        if self.seen.insert((name.to_string(), text)) {
+            let name = format!("{} / {name} ({range})", self.title);
+            self.questions.push(Question {
+                meaning: "The dashboard would show something different.".to_string(),
+                ..Question::new(Stage::Dashboards, name, request.clone())
+            });
+        }
+        Some(request)
+    }
+
+    fn skip(&mut self, skipped: Skipped) {
+        if self
+            .seen
+            .insert((skipped.name.clone(), skipped.query.clone()))
+        {
+            let name = format!("{} / {}", self.title, skipped.name);
+            self.skipped.push(Skipped { name, ..skipped });
+        }
+    }
+}
 
 impl Examination<'_> {
     pub(super) fn ask_as_dashboards(&mut self, options: &Options) -> Result<(), ExamineError> {
-        let mut questions = Vec::new();
-        let mut others = 0;
-        let mut left = 0;
-        for dashboard in &options.dashboards {
-            others += dashboard.others;
-            let variables = self.resolve(dashboard)?;
-            for (range, length) in RANGES {
-                for panel in &dashboard.panels {
-                    let end = self.instant / 1_000_000;
-                    let mut values =
-                        built_in(end - length, end, &filled(&panel.interval, &variables));
-                    // `$interval` may be a variable of the dashboard.
-                    values.extend(variables.clone());
-                    for query in &panel.queries {
-                        if questions.len() == QUESTIONS_MAX {
-                            left += 1;
-                            continue;
-                        }
-                        let text = filled(query, &values);
-                        let request = Request::query(&self.database_for(&text), "ms", &text);
-                        let name = format!("{} / {} ({range})", dashboard.title, panel.title);
-                        questions.push(Question {
-                            meaning: "This panel shows something else.".to_string(),
-                            ..Question::new(Stage::Dashboards, name, request)
-                        });
-                    }
-                }
-            }
+        let Some(all) = &options.dashboards else {
+            return Ok(());
+        };
+        let first = self.findings.len();
+        for skipped in &all.skipped {
+            self.skip(Stage::Dashboards, skipped.clone());
         }
-        for (count, what) in [
-            (others, "ask in other languages or other databases"),
-            (left, "were too many"),
-        ] {
-            if count > 0 {
-                self.notes.push(format!(
-                    "{count} queries of dashboards were not asked: they {what}"
-                ));
+        let mut unrelated = 0;
+        let mut without_data = 0;
+        for dashboard in &all.dashboards {
+            if self.sides.surroundings.is_stopped() {
+                break;
             }
+            let panels = all.panels(dashboard);
+            unrelated += panels.iter().map(|panel| panel.unrelated).sum::<usize>();
+            without_data += usize::from(!self.ask_dashboard(dashboard, &panels)?);
         }
-        self.ask_all(questions)
+        // The likely cause is a wrong guess of the database or of a variable, which leaves the dashboard untested.
+        if without_data > 0 {
+            self.gaps.push(format!(
+                "{without_data} of the dashboards returned no data (see the notes)"
+            ));
+        }
+        if unrelated > 0 {
+            self.notes.push(format!(
+                "dashboards: queries for data sources other than InfluxDB are not replayed ({unrelated})"
+            ));
+        }
+        if without_data == 0 {
+            self.require_comparison(first, "no query of a dashboard was compared");
+        }
+        Ok(())
     }
 
-    /// The values of a dashboard's variables, by asking the leading server in turn: one may need another's.
-    fn resolve(&mut self, dashboard: &Dashboard) -> Result<Values, ExamineError> {
+    /// Returns false if the dashboard has queries for InfluxDB and none of its panels could be compared.
+    fn ask_dashboard(
+        &mut self,
+        dashboard: &Dashboard,
+        panels: &[Panel],
+    ) -> Result<bool, ExamineError> {
         let end = self.instant / 1_000_000;
-        let own = built_in(end - RANGES[1].1, end, "");
-        let mut values = Values::new();
-        for variable in &dashboard.variables {
-            let found = match &variable.kind {
-                VariableKind::Fixed(fixed) => fixed.clone(),
-                VariableKind::Query(query) => {
-                    let known = own.clone().into_iter().chain(values.clone()).collect();
-                    let text = filled(query, &known);
-                    let request = Request::query(&self.database_for(&text), "ms", &text);
-                    let side = self.sides.leading();
-                    let answer = self.sides.ask(side, &request)?;
-                    let answer = answer
-                        .ok()
-                        .and_then(|reply| serde_json::from_slice(&reply.body).ok());
-                    values_in(&answer.unwrap_or_default())
+        let mut plan = Plan {
+            title: dashboard.title.clone(),
+            database: main_database(&self.schema, dashboard, panels, end),
+            ..Plan::default()
+        };
+        let mut variable_questions = Vec::new();
+        let mut panel_questions = Vec::new();
+        for (range, length) in RANGES {
+            let scope = dashboard.scope(end - length, end);
+            let scope = self.bind_variables(dashboard, scope, range, &mut plan)?;
+            variable_questions.append(&mut plan.questions);
+            for panel in panels {
+                let scope = scope.for_panel(panel);
+                for query in &panel.queries {
+                    plan.add(&self.schema, (&panel.title, range), query, &scope);
                 }
-            };
-            values.insert(variable.name.clone(), variable.choose(&found));
+                for skipped in &panel.skipped {
+                    plan.skip(skipped.clone());
+                }
+            }
+            panel_questions.append(&mut plan.questions);
         }
-        Ok(values)
+        for skipped in plan.skipped {
+            self.skip(Stage::Dashboards, skipped);
+        }
+        self.replay(variable_questions)?;
+        let first = self.findings.len();
+        self.replay(panel_questions)?;
+        let has_data = self.findings.len() == first || self.has_compared_since(first);
+        if !has_data {
+            let title = &dashboard.title;
+            self.notes
+                .push(format!("no panel of the dashboard {title} returned data"));
+        }
+        Ok(has_data)
     }
 
-    /// The database that has what a query reads. Dashboards name a data source instead, which only Grafana knows.
-    fn database_for(&self, text: &str) -> String {
-        let query = parse_query(text).unwrap_or_default();
-        let mut names =
-            measurements(&query)
-                .into_iter()
-                .filter_map(|measurement| match &measurement.name {
-                    MeasurementName::Name(name) => Some(name),
-                    _ => None,
-                });
-        let found = names.find_map(|name| self.schema.database_of(name));
-        let first = || self.schema.databases.keys().next().map(String::as_str);
-        found.or_else(first).unwrap_or_default().to_string()
+    /// Adds the dashboard's variables to a scope, and their queries to the plan. Options come from the old server if
+    /// there is one, so that both get the same queries.
+    fn bind_variables(
+        &mut self,
+        dashboard: &Dashboard,
+        mut scope: Scope,
+        range: &str,
+        plan: &mut Plan,
+    ) -> Result<Scope, ExamineError> {
+        for variable in &dashboard.variables {
+            let name = format!("variable {}", variable.name);
+            if let Some(skipped) = &variable.skipped {
+                plan.skip(Skipped::new(&name, &skipped.query, &skipped.reason));
+            }
+            let add = |query| plan.add(&self.schema, (&name, range), query, &scope);
+            let Some(request) = variable.query().and_then(add) else {
+                variable.bind(&mut scope, &[]);
+                continue;
+            };
+            if !plan.options.contains_key(&request.target) {
+                let reply = self.sides.ask(self.sides.leading(), &request)?.ok();
+                let response = reply.and_then(|reply| serde_json::from_slice(&reply.body).ok());
+                let values = values_in(&response.unwrap_or_default());
+                plan.options.insert(request.target.clone(), values);
+            }
+            variable.bind(&mut scope, &plan.options[&request.target]);
+        }
+        Ok(scope)
     }
+}
+
+/// The databases that have a measurement which a query reads.
+fn databases_for<'a>(schema: &'a Schema, text: &str) -> Vec<&'a str> {
+    let query = parse_query(text).unwrap_or_default();
+    let sources = measurements(&query).into_iter();
+    sources
+        .flat_map(|source| schema.databases_with(source))
+        .collect()
+}
+
+/// The database that can answer most queries of a dashboard, judged with the saved values of its variables.
+fn main_database(schema: &Schema, dashboard: &Dashboard, panels: &[Panel], end: i64) -> String {
+    let mut scope = dashboard.scope(end - RANGES[0].1, end);
+    for variable in &dashboard.variables {
+        variable.bind(&mut scope, &[]);
+    }
+    let mut votes: BTreeMap<&str, usize> =
+        schema.databases.keys().map(|name| (&**name, 0)).collect();
+    for query in panels.iter().flat_map(|panel| &panel.queries) {
+        for database in databases_for(schema, &scope.interpolate(query).unwrap_or_default()) {
+            *votes.entry(database).or_default() += 1;
+        }
+    }
+    let winner = votes.into_iter().min_by_key(|(_, count)| Reverse(*count));
+    winner.map_or("", |(name, _)| name).to_string()
 }

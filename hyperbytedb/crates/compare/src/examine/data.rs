@@ -6,9 +6,10 @@ use super::question::Question;
 use super::schema::Policy;
 use super::{Examination, ExamineError, Options, Stage};
 use crate::request::Request;
+use crate::skipped::Skipped;
 
 /// Measurements in policies that are looked at. Each costs the old server one request.
-const TABLES_MAX: usize = 500;
+const TABLES_MAX: usize = 20_000;
 /// Series of a measurement whose points are counted.
 const SERIES_MAX: usize = 1000;
 const HOUR: i64 = 3600 * 1_000_000_000;
@@ -34,17 +35,24 @@ impl Examination<'_> {
                     let request = Request::query(database, "ns", &statements);
                     let name = format!("{database}.{}.{name}", policy.name);
                     questions.push(Question {
-                        meaning: "The new server does not have the same points.".to_string(),
-                        advice: "Bring them with `hyperbytedb migrate run`; `migrate verify` names what is missing.".to_string(),
+                        meaning: "The servers have different points.".to_string(),
+                        advice: "Copy them with `hyperbytedb migrate run`; `migrate verify` lists what is missing.".to_string(),
                         ..Question::new(Stage::Data, name, request)
                     });
                 }
             }
         }
         if left > 0 {
-            self.notes.push(format!("the points of {left} more measurements were not counted: choose databases with --db"));
+            let reason = format!("the limit is {TABLES_MAX}; select fewer databases with --db");
+            self.skip(
+                Stage::Data,
+                Skipped::new(format!("{left} more measurements"), "", reason),
+            );
         }
-        self.ask_all(questions)
+        let first = self.findings.len();
+        self.ask_all(questions)?;
+        self.require_comparison(first, "no points were compared");
+        Ok(())
     }
 
     fn count(

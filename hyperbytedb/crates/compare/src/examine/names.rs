@@ -12,6 +12,8 @@ use crate::probe::Names;
 const TRIES_MAX: usize = 20;
 /// Values of tags that are looked at.
 const VALUES_MAX: usize = 500;
+/// Stands in for the tag of a measurement that has none, as all of ioBroker's.
+const ABSENT_TAG: &str = "host";
 const HOUR_MS: i64 = 3_600_000;
 
 impl Examination<'_> {
@@ -63,7 +65,7 @@ impl Examination<'_> {
         Ok(found.unwrap_or_else(|| (names.tag.clone(), String::new())))
     }
 
-    /// Measurements with a tag and a number, those with the most columns first.
+    /// Measurements with a numeric field: first those with tags, then by their number of columns.
     fn candidates(&self) -> Vec<Names> {
         let mut found = Vec::new();
         for (db, database) in &self.schema.databases {
@@ -73,21 +75,21 @@ impl Examination<'_> {
                     let is_number = |kind: &str| kind == "float" || kind == "integer";
                     let field = fields.iter().find(|(_, kind)| is_number(kind));
                     let tags = database.tags.get(name).map_or(&[][..], Vec::as_slice);
-                    if let (Some((field, _)), Some(tag)) = (field, tags.first()) {
+                    if let Some((field, _)) = field {
                         let names = Names {
                             db: db.clone(),
                             policy: policy.name.clone(),
                             measurement: name.clone(),
                             field: field.clone(),
-                            tag: tag.clone(),
+                            tag: tags.first().map_or(ABSENT_TAG, String::as_str).to_string(),
                             ..Names::default()
                         };
-                        found.push((fields.len() + tags.len(), names));
+                        found.push(((!tags.is_empty(), fields.len() + tags.len()), names));
                     }
                 }
             }
         }
-        found.sort_by_key(|(columns, _)| Reverse(*columns));
+        found.sort_by_key(|(rank, _)| Reverse(*rank));
         found
             .into_iter()
             .take(TRIES_MAX)

@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use serde::Serialize;
-use serde_json::Value;
 
-use super::{Examination, ExamineError, NoReply, Side, Stage};
-use crate::difference::{Difference, Kind};
+use super::judge::judge;
+use super::{Examination, ExamineError, Side, Stage};
 use crate::fixed_time;
 use crate::probe::Expectation;
 use crate::request::{Reply, Request};
@@ -47,6 +46,22 @@ pub struct Finding {
     /// The times of the replies in milliseconds.
     pub old_ms: Option<f64>,
     pub new_ms: Option<f64>,
+}
+
+impl Finding {
+    /// A finding that does not come from one request to each server.
+    pub(super) fn untimed(stage: Stage, name: String, question: String, verdict: Verdict) -> Self {
+        Self {
+            stage,
+            name,
+            question,
+            verdict,
+            meaning: String::new(),
+            advice: String::new(),
+            old_ms: None,
+            new_ms: None,
+        }
+    }
 }
 
 impl Question {
@@ -135,6 +150,9 @@ impl Examination<'_> {
 
     /// Lets a query end at the instant of this examination.
     fn settle(&mut self, request: &mut Request) {
+        request
+            .ignored_databases
+            .clone_from(&self.schema.ignored_databases);
         let Some(text) = request.statements().filter(|_| !request.is_moving) else {
             return;
         };
@@ -167,34 +185,5 @@ impl Examination<'_> {
             new_ms: new.as_ref().ok().map(time),
         };
         Ok((finding, old.and_then(Result::ok)))
-    }
-}
-
-fn judge(
-    question: &Question,
-    old: Option<&Result<Reply, NoReply>>,
-    new: &Result<Reply, NoReply>,
-) -> Verdict {
-    match (old, new) {
-        (Some(Ok(old)), Ok(new)) => compare(&question.request, old, new),
-        (Some(Err(_)), Err(_)) => Verdict::BothFailed,
-        // At other times it answers.
-        (Some(Err(_)), Ok(_)) => Verdict::Unstable,
-        (None, Ok(new)) => match question.expectation.unmet(new) {
-            None => Verdict::Same,
-            Some(difference) => Verdict::Differs(vec![difference]),
-        },
-        (old, Err(reason)) => {
-            let status = old
-                .and_then(|old| old.as_ref().ok())
-                .map_or(Value::Null, |old| old.status.into());
-            let reason = format!("no answer: {reason}");
-            Verdict::Differs(vec![Difference::new(
-                Kind::Status,
-                "status",
-                status,
-                reason.into(),
-            )])
-        }
     }
 }

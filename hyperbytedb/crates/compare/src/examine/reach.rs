@@ -27,6 +27,11 @@ impl Examination<'_> {
                 seconds(&reply).map(|there| there - self.sides.surroundings.now() / 1_000_000_000);
             replies.push(Some((reply, ahead)));
         }
+        // Rejected credentials are one error, not a difference in every later query.
+        if self.sides.has_old() {
+            self.required_rows(Side::Old, "SHOW DATABASES")?;
+        }
+        self.required_rows(Side::New, "SHOW DATABASES")?;
         let version = |at: usize| {
             let reply = replies[at].as_ref().map(|(reply, _)| reply);
             reply.map_or_else(String::new, |reply| {
@@ -42,13 +47,13 @@ impl Examination<'_> {
         {
             self.clocks_agree = false;
             self.notes.push(format!(
-                "the clocks of the servers differ by {} s: points without a time get different ones",
+                "the clocks of the servers differ by {} s: points that are written without a timestamp get different ones",
                 old.abs_diff(new)
             ));
         }
         let mut question = Question::new(Stage::Reach, "ping", ping);
         question.expectation = crate::probe::Expectation::of(204);
-        question.meaning = "Clients that look at the version do not connect.".to_string();
+        question.meaning = "Clients that check the version will not connect.".to_string();
         self.ask_all(vec![question])?;
         Ok(versions)
     }

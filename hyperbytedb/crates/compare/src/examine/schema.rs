@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use influxql::ast::{Measurement, Query, SelectStatement, Source, Statement};
+use influxql::ast::{Measurement, MeasurementName, Query, SelectStatement, Source, Statement};
 use influxql::{parse_duration, parse_query, parse_statement, quote_ident};
+use regex::Regex;
 use serde_json::Value;
 
+use super::judge::access_denied;
 use super::question::Finding;
 use super::{Examination, ExamineError, Options, SCRATCH, Side, Stage};
 use crate::difference::{Difference, Kind};
@@ -14,10 +16,10 @@ use crate::request::Request;
 use crate::verdict::Verdict;
 
 /// InfluxDB's database of counters about itself.
-const INTERNAL: &str = "_internal";
+pub const INTERNAL: &str = "_internal";
 /// The subscription by which an old server copies new points to its successor.
 const COPYING: &str = "hyperbytedb";
-const BRING: &str = "Bring it with `hyperbytedb migrate run`.";
+const BRING: &str = "Copy it with `hyperbytedb migrate run`.";
 /// Points may expire while they are compared.
 const EXPIRING: i64 = 3600 * 1_000_000_000;
 
@@ -25,6 +27,8 @@ const EXPIRING: i64 = 3600 * 1_000_000_000;
 #[derive(Debug, Clone, Default)]
 pub struct Schema {
     pub databases: BTreeMap<String, Database>,
+    /// The databases that are not examined: `_internal`, and those that the user did not select.
+    pub ignored_databases: Vec<String>,
     /// Database, name and text.
     pub continuous_queries: Vec<(String, String, String)>,
 }
@@ -44,6 +48,13 @@ pub struct Policy {
     pub duration: i64,
     /// The names and types of fields by measurement.
     pub fields: BTreeMap<String, Vec<(String, String)>>,
+}
+
+/// Why a statement returned no rows.
+pub struct Failure {
+    /// 0 without a response.
+    status: u16,
+    message: String,
 }
 
 /// A row of an answer: its series, and its cells by column.
@@ -73,26 +84,64 @@ impl Schema {
         let read = measurements(&query);
         let durations = read.iter().filter_map(|measurement| {
             let database = measurement.database.as_deref().unwrap_or(database);
-            let mut policies = self.databases.get(database)?.policies.iter();
-            let policy = policies.find(|policy| match &measurement.retention_policy {
-                Some(name) => policy.name == *name,
-                None => policy.is_default,
-            });
+            let policy = measurement.retention_policy.as_deref();
+            let policy = self.databases.get(database)?.policy(policy);
             Some(policy?.duration).filter(|duration| *duration > 0)
         });
         let since = instant.saturating_sub(durations.min()?);
         Some(since.saturating_add(EXPIRING))
     }
 
-    /// The database that has a measurement.
+    /// The databases in which a measurement exists, in the retention policy that it names.
     #[must_use]
-    pub fn database_of(&self, measurement: &str) -> Option<&str> {
-        let mut all = self.databases.iter();
-        let found = all.find(|(_, database)| {
-            let mut policies = database.policies.iter();
-            policies.any(|policy| policy.fields.contains_key(measurement))
+    pub fn databases_with(&self, measurement: &Measurement) -> Vec<&str> {
+        let pattern = match &measurement.name {
+            MeasurementName::Regex(pattern) => Regex::new(pattern).ok(),
+            _ => None,
+        };
+        let has_measurement = |policy: &Policy| match (&measurement.name, &pattern) {
+            (MeasurementName::Name(name), _) => policy.fields.contains_key(name),
+            (_, Some(pattern)) => policy.fields.keys().any(|name| pattern.is_match(name)),
+            _ => false,
+        };
+        let databases = self.databases.iter().filter(|(name, database)| {
+            let is_named = measurement
+                .database
+                .as_ref()
+                .is_none_or(|wanted| wanted == *name);
+            let policy = database.policy(measurement.retention_policy.as_deref());
+            is_named && policy.is_some_and(has_measurement)
         });
-        found.map(|(name, _)| name.as_str())
+        databases.map(|(name, _)| name.as_str()).collect()
+    }
+
+    /// A database that a query reads and that is not examined.
+    #[must_use]
+    pub fn ignored_database(&self, request: &Request) -> Option<&str> {
+        let query = parse_query(&request.statements()?).unwrap_or_default();
+        let default = request.parameter("db");
+        let sources = measurements(&query);
+        let mut names: Vec<Option<&String>> = sources
+            .iter()
+            .map(|source| source.database.as_ref().or(default.as_ref()))
+            .collect();
+        if names.is_empty() {
+            names.push(default.as_ref());
+        }
+        let mut ignored = self.ignored_databases.iter();
+        ignored
+            .find(|name| names.contains(&Some(name)))
+            .map(String::as_str)
+    }
+}
+
+impl Database {
+    /// The retention policy of this name, or the default one.
+    pub fn policy(&self, name: Option<&str>) -> Option<&Policy> {
+        self.policies.iter().find(|policy| match name {
+            Some(name) => policy.name == name,
+            None => policy.is_default,
+        })
     }
 }
 
@@ -109,6 +158,41 @@ struct List<'a> {
     advice: &'a str,
 }
 
+impl List<'_> {
+    /// Each row of `old` must be in `new`.
+    fn compare(&self, old: &[Row], new: &[Row]) -> Verdict {
+        if old.is_empty() {
+            return Verdict::Empty;
+        }
+        let new: BTreeMap<&str, &Row> = new.iter().map(|row| (row.text(self.key), row)).collect();
+        let mut differences = Vec::new();
+        for row in old {
+            let key = row.text(self.key);
+            let Some(other) = new.get(key) else {
+                differences.push(Difference::new(
+                    Kind::MissingRow,
+                    key,
+                    key.into(),
+                    Value::Null,
+                ));
+                continue;
+            };
+            for column in self.columns {
+                let (old, new) = (row.cell(column), other.cell(column));
+                if old != new {
+                    let path = format!("{key}.{column}");
+                    differences.push(Difference::new(Kind::Value, &path, old, new));
+                }
+            }
+        }
+        if differences.is_empty() {
+            Verdict::Same
+        } else {
+            Verdict::Differs(differences)
+        }
+    }
+}
+
 impl Examination<'_> {
     /// The rows of an answer, or why there is none.
     pub(super) fn rows(
@@ -116,21 +200,27 @@ impl Examination<'_> {
         side: Side,
         database: &str,
         statement: &str,
-    ) -> Result<Result<Vec<Row>, String>, ExamineError> {
+    ) -> Result<Result<Vec<Row>, Failure>, ExamineError> {
+        let failure = |status, message| Ok(Err(Failure { status, message }));
         let reply = match self
             .sides
             .ask(side, &Request::query(database, "ns", statement))?
         {
             Ok(reply) => reply,
-            Err(reason) => return Ok(Err(reason.to_string())),
+            Err(reason) => return failure(0, reason.to_string()),
         };
         let results = match Document::of(&reply) {
             Document::Results(results) => results,
-            Document::Error(error) => return Ok(Err(error)),
-            _ => return Ok(Err(format!("status {}", reply.status))),
+            Document::Error(error) => return failure(reply.status, error),
+            _ => {
+                return failure(
+                    reply.status,
+                    format!("HTTP status {}, and no query result", reply.status),
+                );
+            }
         };
         if let Some(error) = results.iter().find_map(|result| result.error.clone()) {
-            return Ok(Err(error));
+            return failure(reply.status, error);
         }
         let series = results.into_iter().flat_map(|result| result.series);
         let rows = series.flat_map(|series| {
@@ -144,13 +234,18 @@ impl Examination<'_> {
     }
 
     /// Rows without which nothing can be examined.
-    fn needed(&mut self, side: Side, statement: &str) -> Result<Vec<Row>, ExamineError> {
+    pub(super) fn required_rows(
+        &mut self,
+        side: Side,
+        statement: &str,
+    ) -> Result<Vec<Row>, ExamineError> {
         let rows = self.rows(side, "", statement)?;
         let statement = statement.to_string();
-        rows.map_err(|reason| ExamineError::Refused {
+        rows.map_err(|failure| ExamineError::Refused {
             side,
             statement,
-            reason,
+            status: failure.status,
+            reason: failure.message,
         })
     }
 
@@ -184,7 +279,7 @@ impl Examination<'_> {
             statement: "SHOW USERS",
             key: "user",
             columns: &["admin"],
-            advice: "Bring them with `hyperbytedb migrate run` from a backup, which has their passwords.",
+            advice: "Copy them with `hyperbytedb migrate run` from a backup, which contains the password hashes.",
         };
         self.compare_sets(&users, |_| true)?;
         let old = self
@@ -213,7 +308,7 @@ impl Examination<'_> {
     fn read_schema(&mut self, options: &Options) -> Result<Schema, ExamineError> {
         let side = self.sides.leading();
         let mut schema = Schema::default();
-        for row in self.needed(side, "SHOW DATABASES")? {
+        for row in self.required_rows(side, "SHOW DATABASES")? {
             let name = row.text("name");
             let is_wanted = match options.databases.is_empty() {
                 true => name != INTERNAL && !name.starts_with(SCRATCH),
@@ -222,6 +317,15 @@ impl Examination<'_> {
             if is_wanted {
                 let database = self.read_database(side, name)?;
                 schema.databases.insert(name.to_string(), database);
+            } else {
+                schema.ignored_databases.push(name.to_string());
+            }
+        }
+        // The new server may have more databases, as in the comparison of the schemas.
+        for row in self.required_rows(Side::New, "SHOW DATABASES")? {
+            let name = row.text("name").to_string();
+            if !schema.databases.contains_key(&name) && !schema.ignored_databases.contains(&name) {
+                schema.ignored_databases.push(name);
             }
         }
         let mut wanted = options.databases.iter();
@@ -250,7 +354,7 @@ impl Examination<'_> {
     fn read_database(&mut self, side: Side, name: &str) -> Result<Database, ExamineError> {
         let quoted = quote_ident(name);
         let mut database = Database::default();
-        for row in self.needed(side, &format!("SHOW RETENTION POLICIES ON {quoted}"))? {
+        for row in self.required_rows(side, &format!("SHOW RETENTION POLICIES ON {quoted}"))? {
             let name = row.text("name").to_string();
             // Without FROM, InfluxDB lists the fields of the default policy.
             let statement = format!(
@@ -258,7 +362,7 @@ impl Examination<'_> {
                 quote_ident(&name)
             );
             let mut fields: BTreeMap<String, Vec<(String, String)>> = BTreeMap::new();
-            for row in self.needed(side, &statement)? {
+            for row in self.required_rows(side, &statement)? {
                 let field = (
                     row.text("fieldKey").to_string(),
                     row.text("fieldType").to_string(),
@@ -272,7 +376,7 @@ impl Examination<'_> {
                 fields,
             });
         }
-        for row in self.needed(side, &format!("SHOW TAG KEYS ON {quoted}"))? {
+        for row in self.required_rows(side, &format!("SHOW TAG KEYS ON {quoted}"))? {
             let tag = row.text("tagKey").to_string();
             database.tags.entry(row.series).or_default().push(tag);
         }
@@ -285,70 +389,33 @@ impl Examination<'_> {
         list: &List,
         is_examined: impl Fn(&Row) -> bool,
     ) -> Result<(), ExamineError> {
-        let List {
-            name,
-            statement,
-            columns,
-            ..
-        } = *list;
-        let old = self.rows(Side::Old, "", statement)?;
-        let new = self.rows(Side::New, "", statement)?;
-        let key_of = |row: &Row| row.text(list.key).to_string();
-        let mut differences = Vec::new();
-        match (old, new) {
-            (Ok(old), Ok(new)) => {
-                let new: BTreeMap<String, Row> =
-                    new.into_iter().map(|row| (key_of(&row), row)).collect();
-                for row in old.iter().filter(|row| is_examined(row)) {
-                    let key = key_of(row);
-                    let Some(other) = new.get(&key) else {
-                        differences.push(Difference::new(
-                            Kind::MissingRow,
-                            &key,
-                            key.as_str().into(),
-                            Value::Null,
-                        ));
-                        continue;
-                    };
-                    for column in columns {
-                        let (old, new) = (row.cell(column), other.cell(column));
-                        if old != new {
-                            differences.push(Difference::new(
-                                Kind::Value,
-                                &format!("{key}.{column}"),
-                                old,
-                                new,
-                            ));
-                        }
-                    }
-                }
+        let old = self.rows(Side::Old, "", list.statement)?;
+        let new = self.rows(Side::New, "", list.statement)?;
+        let denied =
+            |side, failure: &Failure| access_denied(side, failure.status, &failure.message);
+        let verdict = match (old, new) {
+            (Ok(mut old), Ok(new)) => {
+                old.retain(is_examined);
+                list.compare(&old, &new)
             }
-            (Ok(_), Err(error)) => {
-                differences.push(Difference::new(
+            (Ok(_), Err(failure)) => denied(Side::New, &failure).unwrap_or_else(|| {
+                let error = failure.message.into();
+                Verdict::Differs(vec![Difference::new(
                     Kind::Error,
-                    name,
+                    list.name,
                     Value::Null,
-                    error.into(),
-                ));
-            }
-            (Err(error), _) => {
-                self.notes.push(format!("{name} are not compared: {error}"));
-                return Ok(());
-            }
-        }
-        let verdict = match differences.is_empty() {
-            true => Verdict::Same,
-            false => Verdict::Differs(differences),
+                    error,
+                )])
+            }),
+            (Err(failure), _) => denied(Side::Old, &failure).unwrap_or_else(|| {
+                Verdict::Refused(format!("the old server: {}", failure.message))
+            }),
         };
+        let (name, statement) = (list.name.to_string(), list.statement.to_string());
         self.findings.push(Finding {
-            stage: Stage::Schema,
-            name: name.to_string(),
-            question: statement.to_string(),
-            verdict,
-            meaning: "The new server does not have all of it.".to_string(),
+            meaning: "The new server lacks a part of the schema.".to_string(),
             advice: list.advice.to_string(),
-            old_ms: None,
-            new_ms: None,
+            ..Finding::untimed(Stage::Schema, name, statement, verdict)
         });
         Ok(())
     }
@@ -377,7 +444,7 @@ impl Examination<'_> {
             if !missing.is_empty() {
                 let list = missing.join(", ");
                 self.notes.push(format!(
-                    "{what} that `hyperbytedb migrate finish` creates when the old server is off: {list}"
+                    "the new server gets these {what} from `hyperbytedb migrate finish`: {list}"
                 ));
             }
         }

@@ -4,7 +4,9 @@ use std::rc::Rc;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::access_log::LoggedQuery;
 use crate::difference::Kind;
+use crate::report::Conclusion;
 use crate::verdict::Verdict;
 
 const NOW: i64 = 1_700_000_000_000_000_000;
@@ -124,11 +126,14 @@ fn writes(model: &Model) -> Vec<&str> {
 fn equal_servers_are_the_same_and_nothing_is_written_unasked() {
     let (mut old, mut new) = (Model::sound(), Model::sound());
     let report = run(&mut old, &mut new, &options(None));
-    assert!(report.may_switch(), "{}", report.text());
-    assert_eq!(report.total.same, report.findings.len());
-    assert!(report.total.same > 80, "{}", report.text());
+    assert_eq!(report.conclusion, Conclusion::Passed, "{report}");
+    assert_eq!(
+        report.total.same + report.total.empty,
+        report.findings.len()
+    );
+    assert!(report.total.same > 80, "{report}");
     assert_eq!((writes(&old), writes(&new)), (vec![], vec![]));
-    let text = report.text();
+    let text = report.to_string();
     assert!(text.contains("You can switch"), "{text}");
     assert_eq!(report.verdict.len(), 3);
 }
@@ -191,13 +196,13 @@ fn a_fault_is_named_with_both_answers() {
     });
     let report = run(&mut Model::sound(), &mut new, &options(None));
     assert_eq!(report.total.different, 1);
-    let text = report.text();
+    let text = report.to_string();
     for part in [
         "grafana-panel",
         "values[0][1]",
         "old: 0.5\n",
         "new: 0.5000005\n",
-        "First: Look at",
+        "Do not switch yet.",
     ] {
         assert!(text.contains(part), "{part}: {text}");
     }
@@ -220,12 +225,15 @@ fn a_larger_last_value_is_harmless_only_if_each_series_agrees() {
             count: 1,
         };
         let options = Options {
-            logged: vec![logged],
+            access_log: Some(AccessLog {
+                queries: vec![logged],
+                ..AccessLog::default()
+            }),
             ..Options::default()
         };
         let report = run(&mut Model::sound(), &mut new, &options);
-        assert_eq!(report.total.different, different, "{}", report.text());
-        assert_eq!(report.total.harmless, 1 - different, "{}", report.text());
+        assert_eq!(report.total.different, different, "{report}");
+        assert_eq!(report.total.harmless, 1 - different, "{report}");
     }
 }
 
@@ -244,6 +252,7 @@ fn an_old_server_that_disagrees_with_itself_is_unstable() {
     });
     let report = run(&mut old, &mut Model::sound(), &options(None));
     assert_eq!((report.total.unstable, report.total.different), (1, 0));
+    assert_eq!(report.conclusion, Conclusion::Inconclusive);
 }
 
 #[test]
@@ -279,7 +288,7 @@ fn a_server_that_is_gone_ends_the_examination() {
     );
     let error = ended.unwrap_err().to_string();
     assert!(
-        error.starts_with("the old server refuses SHOW DATABASES: authorization failed"),
+        error.starts_with("the old server refused SHOW DATABASES: authorization failed"),
         "{error}"
     );
 }
@@ -313,7 +322,7 @@ fn missing_databases_and_points_say_what_brings_them() {
     let report = run(&mut Model::sound(), &mut Model::new(empty), &options(None));
     assert_eq!(
         report.verdict[1],
-        "First: Bring it with `hyperbytedb migrate run`. (databases)"
+        "Do not switch yet. The first difference is in \"databases\". Copy it with `hyperbytedb migrate run`."
     );
     let Verdict::Differs(differences) = &report.findings[1].verdict else {
         panic!("{:?}", report.findings[1]);

@@ -33,6 +33,11 @@ impl Examination<'_> {
                 finding.verdict = apart.verdict;
             }
         }
+        if let (Verdict::Differs(_), Some(old)) = (&finding.verdict, &old)
+            && let Some(verdict) = self.explain_by_policies(&question.request, old)?
+        {
+            finding.verdict = verdict;
+        }
         Ok((finding, old))
     }
 }

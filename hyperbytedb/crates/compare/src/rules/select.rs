@@ -205,6 +205,18 @@ pub const RULES: &[Rule] = &[
         },
     },
     Rule {
+        id: "tags-of-other-policies",
+        sentence: "A wildcard also expands to tags that only other retention policies or shards have; with tsi1, InfluxDB leaves them out.",
+        explains: |asked, difference| {
+            let is_wildcard = |expr: &Expr| matches!(expr, Expr::Wildcard(_) | Expr::Regex(_));
+            let has_wildcard = |select: &SelectStatement| match difference.kind {
+                Kind::EmptyTags => select.dimensions.iter().any(is_wildcard),
+                _ => select.fields.iter().any(|field| is_wildcard(&field.expr)),
+            };
+            difference.adds_no_values && any(asked, difference, has_wildcard)
+        },
+    },
+    Rule {
         id: "count-hll",
         sentence: "InfluxDB estimates count_hll(); HyperbyteDB counts.",
         explains: |asked, difference| calls(asked, difference, &["count_hll", "sum_hll"]),

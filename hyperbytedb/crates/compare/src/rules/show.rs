@@ -7,7 +7,15 @@ use super::Rule;
 use crate::difference::{Difference, Kind};
 use crate::verdict::Asked;
 
+/// A single pair of responses cannot show this; `examine/policies.rs` proves it with a second query.
+pub const SERIES_OF_OTHER_POLICIES: Rule = Rule {
+    id: "series-of-other-policies",
+    sentence: "SHOW SERIES lists the series of all retention policies; with tsi1, InfluxDB lists only those of the default one.",
+    explains: |_, _| false,
+};
+
 pub const RULES: &[Rule] = &[
+    SERIES_OF_OTHER_POLICIES,
     Rule {
         id: "order-of-databases",
         sentence: "InfluxDB lists databases in the order in which they were created.",

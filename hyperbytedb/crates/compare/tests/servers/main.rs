@@ -5,7 +5,7 @@ mod http;
 use std::time::SystemTime;
 
 use compare::Verdict;
-use compare::dashboard::Dashboard;
+use compare::dashboard::Dashboards;
 use compare::difference::Kind;
 use compare::examine::{NoReply, Options, Server, examine};
 use compare::report::Report;
@@ -57,7 +57,7 @@ fn fill(client: &Client) {
 }
 
 /// A dashboard as the editor saves it: a panel for each function and kind of fill.
-fn dashboard(number: usize) -> Dashboard {
+fn dashboard(number: usize) -> String {
     let functions = ["mean", "max", "sum", "last", "count", "median", "stddev"];
     let fills = ["null", "none", "0", "previous", "linear"];
     let panel = |at: usize| {
@@ -73,10 +73,10 @@ fn dashboard(number: usize) -> Dashboard {
         "query": "SHOW TAG VALUES FROM cpu WITH KEY = host", "current": { "value": ["$__all"] } });
     let panels = [panel(number)];
     let content = json!({ "title": format!("dashboard {number}"), "panels": panels, "templating": { "list": [host] } });
-    Dashboard::read(content.to_string().as_bytes()).expect("a dashboard")
+    content.to_string()
 }
 
-fn examined(influxdb: &InfluxDb, faults: Vec<Fault>, dashboards: Vec<Dashboard>) -> Report {
+fn examined(influxdb: &InfluxDb, faults: Vec<Fault>, dashboards: Option<Dashboards>) -> Report {
     let options = Options {
         rate: 10_000,
         scratch: Some("_doctor_test".to_string()),
@@ -101,14 +101,17 @@ fn an_influxdb_equals_itself_and_each_planted_fault_is_found() {
         Err(reason) => return tools::cannot_run("the examination of a real server", &reason),
     };
     fill(influxdb.client());
-    let report = examined(&influxdb, Vec::new(), (0..20).map(dashboard).collect());
+    let mut dashboards = Dashboards::default();
+    for json in (0..20).map(dashboard) {
+        dashboards.add("", json.as_bytes()).expect("a dashboard");
+    }
+    let report = examined(&influxdb, Vec::new(), Some(dashboards));
     assert_eq!(
-        report.total.same,
+        report.total.same + report.total.empty,
         report.findings.len(),
-        "{}",
-        report.text()
+        "{report}"
     );
-    assert!(report.findings.len() > 150, "{}", report.text());
+    assert!(report.findings.len() > 150, "{report}");
 
     let faults: Vec<Fault> = vec![
         ("spread(", |reply| reply.status = 500),
@@ -140,7 +143,7 @@ fn an_influxdb_equals_itself_and_each_planted_fault_is_found() {
             });
         }),
     ];
-    let report = examined(&influxdb, faults, Vec::new());
+    let report = examined(&influxdb, faults, None);
     let mut found: Vec<Kind> = report
         .findings
         .iter()
@@ -157,7 +160,7 @@ fn an_influxdb_equals_itself_and_each_planted_fault_is_found() {
         Kind::Status,
         Kind::Value,
     ];
-    assert_eq!(found, wanted, "{}", report.text());
+    assert_eq!(found, wanted, "{report}");
     let databases = influxdb.client().rows("", "SHOW DATABASES");
     assert_eq!(databases, [["telegraf"]]);
 }

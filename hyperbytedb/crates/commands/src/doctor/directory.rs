@@ -1,0 +1,69 @@
+//! Dashboards from exported files.
+
+use std::collections::HashSet;
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use compare::dashboard::Dashboards;
+use compare::skipped::Skipped;
+
+use crate::output::Failed;
+
+/// Reads a file, or the `.json` files in a directory and its subdirectories. Those that cannot be read are recorded as
+/// skipped.
+///
+/// # Errors
+/// When `root` does not exist.
+pub fn dashboards(root: &Path) -> Result<Dashboards, Failed> {
+    fs::metadata(root).map_err(|error| format!("{}: {error}", root.display()))?;
+    let mut dashboards = Dashboards::default();
+    // Symbolic links are followed, and may form a cycle or lead to a file twice.
+    let mut visited = HashSet::new();
+    let mut pending = vec![root.to_path_buf()];
+    while let Some(path) = pending.pop() {
+        if !visited.insert(path.canonicalize().unwrap_or_else(|_| path.clone())) {
+            continue;
+        }
+        let outcome = if path.is_dir() {
+            let entries = entries(&path).map_err(Failed::from);
+            entries.map(|entries| pending.extend(entries.into_iter().rev()))
+        } else {
+            add_file(&mut dashboards, root, &path)
+        };
+        if let Err(error) = outcome {
+            let skipped = Skipped::new(path.display().to_string(), "", error);
+            dashboards.skipped.push(skipped);
+        }
+    }
+    Ok(dashboards)
+}
+
+/// The sorted entries of a directory, without hidden ones such as `.git`.
+fn entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if !entry.file_name().as_encoded_bytes().starts_with(b".") {
+            paths.push(entry.path());
+        }
+    }
+    paths.sort();
+    Ok(paths)
+}
+
+fn add_file(dashboards: &mut Dashboards, root: &Path, path: &Path) -> Result<(), Failed> {
+    let extension = path.extension().unwrap_or_default().to_ascii_lowercase();
+    if extension == "json" || path == root {
+        let folder = path.strip_prefix(root).ok().and_then(Path::parent);
+        let folder = folder.unwrap_or(Path::new("")).to_string_lossy();
+        dashboards.add(&folder, &fs::read(path)?)?;
+    } else if extension == "yaml" || extension == "yml" {
+        // Most are provisioning settings, which hold no queries.
+        let text = fs::read_to_string(path)?;
+        if text.contains("dashboard.grafana.app") || text.contains("schemaVersion") {
+            return Err("it is YAML; export the dashboard as JSON".into());
+        }
+    }
+    Ok(())
+}

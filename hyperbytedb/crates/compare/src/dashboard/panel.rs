@@ -1,0 +1,201 @@
+//! The queries of a panel or an annotation, sorted by whether they go to InfluxDB.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::{builder, list, text};
+use crate::skipped::Skipped;
+
+/// The data source type of server-side expressions, which compute on the results of other queries.
+const EXPRESSION: &str = "__expr__";
+
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct Panel {
+    pub title: String,
+    /// InfluxQL, before variables are interpolated.
+    pub queries: Vec<String>,
+    /// Queries that may go to InfluxDB but cannot be replayed.
+    pub skipped: Vec<Skipped>,
+    /// The number of queries for other kinds of data source.
+    pub unrelated: usize,
+    /// The minimum of `$__interval`, such as `10s`.
+    pub(super) min_interval: String,
+    /// The panel is shown once for each value of these variables.
+    pub(super) repeats: Vec<String>,
+    pub(super) library_uid: Option<String>,
+}
+
+/// The plugin types of the data sources that a dashboard refers to by an input or a variable.
+#[derive(Debug, Default)]
+pub struct DataSources(BTreeMap<String, String>);
+
+/// What a query is, judged by its data source and its text.
+pub enum Target {
+    InfluxQl(String),
+    /// The query and the reason.
+    Unsupported(String, &'static str),
+    /// For another kind of data source.
+    Unrelated,
+    /// Sends nothing to any database.
+    Inert,
+}
+
+impl DataSources {
+    pub fn declared_in(model: &Value) -> Self {
+        let typed = |items: &[Value], key: &str| -> Vec<(String, String)> {
+            let sources = items.iter().filter(|item| item["type"] == "datasource");
+            sources
+                .map(|item| (text(item, "name"), text(item, key)))
+                .collect()
+        };
+        let inputs = typed(list(model, "__inputs"), "pluginId");
+        let variables = typed(list(&model["templating"], "list"), "query");
+        Self(inputs.into_iter().chain(variables).collect())
+    }
+
+    /// `None` for the default data source and for a plain name, whose types only Grafana knows.
+    fn plugin<'a>(&'a self, reference: &'a Value) -> Option<&'a str> {
+        let name = reference.as_str().or(reference["uid"].as_str());
+        if matches!(name, Some("-- Mixed --")) {
+            return None;
+        }
+        let variable = name.and_then(|name| name.strip_prefix('$'));
+        let declared = variable.and_then(|name| self.0.get(name.trim_matches(['{', '}'])));
+        let plugin = declared.map(String::as_str).or(reference["type"].as_str());
+        let built_in = name.filter(|name| *name == EXPRESSION);
+        plugin.or(built_in).filter(|plugin| !plugin.is_empty())
+    }
+
+    pub fn may_be_influxdb(&self, reference: &Value) -> bool {
+        matches!(self.plugin(reference), None | Some("influxdb"))
+    }
+
+    /// The plugin of a target, which defaults to that of its panel.
+    fn target_plugin<'a>(&'a self, target: &'a Value, panel: &'a Value) -> Option<&'a str> {
+        self.plugin(&target["datasource"])
+            .or_else(|| self.plugin(&panel["datasource"]))
+    }
+
+    /// Classifies a target of a panel, an annotation or a variable.
+    pub fn classify(&self, target: &Value, parent: &Value) -> Target {
+        let plugin = self.target_plugin(target, parent);
+        match plugin {
+            None | Some("influxdb") => {}
+            Some(EXPRESSION | "datasource" | "grafana") => return Target::Inert,
+            Some(_) => return Target::Unrelated,
+        }
+        let (query, sql) = (text(target, "query"), text(target, "rawSql"));
+        // A target keeps the members of editors that it no longer uses.
+        let is_flux = query.contains("|>") || query.trim_start().starts_with("import \"");
+        let uses_builder = match target["rawQuery"].as_bool() {
+            Some(is_raw) => !is_raw,
+            None => !is_flux,
+        };
+        if let Some(built) = builder::build(target).filter(|_| uses_builder) {
+            Target::InfluxQl(built)
+        } else if starts_like_influxql(&query) {
+            Target::InfluxQl(query)
+        } else if is_flux {
+            Target::Unsupported(query, "it is Flux, which HyperbyteDB does not run")
+        } else if plugin.is_some() && !sql.is_empty() {
+            Target::Unsupported(sql, "it is SQL, which InfluxDB 1.x does not run")
+        } else if query.trim().is_empty() && (plugin.is_some() || target["select"].is_array()) {
+            Target::Inert
+        } else if plugin.is_none() && target["rawQuery"] != true {
+            Target::Unrelated
+        } else if query.trim_start().starts_with(['$', '[']) {
+            Target::InfluxQl(query)
+        } else {
+            Target::Unsupported(query, "it is not a SELECT or SHOW statement")
+        }
+    }
+}
+
+/// Returns true if the first word after any comments is `SELECT` or `SHOW`.
+fn starts_like_influxql(query: &str) -> bool {
+    let mut rest = query.trim_start();
+    while let Some((_, end)) = [("--", "\n"), ("/*", "*/")]
+        .into_iter()
+        .find(|(start, _)| rest.starts_with(start))
+    {
+        rest = rest
+            .split_once(end)
+            .map_or("", |(_, after)| after.trim_start());
+    }
+    let word = rest.split(|letter: char| !letter.is_alphabetic()).next();
+    word.is_some_and(|word| {
+        word.eq_ignore_ascii_case("select") || word.eq_ignore_ascii_case("show")
+    })
+}
+
+impl Panel {
+    /// `repeats` has the variables by which the enclosing rows repeat.
+    pub(super) fn from_classic(model: &Value, sources: &DataSources, repeats: &[String]) -> Self {
+        let reference = &model["libraryPanel"];
+        let title = Some(text(model, "title")).filter(|title| !title.is_empty());
+        let title = title.or_else(|| reference["name"].as_str().map(str::to_string));
+        let repeat = model["repeat"].as_str().map(str::to_string);
+        let mut panel = Self {
+            title: title.unwrap_or_else(|| format!("panel {}", text(model, "id"))),
+            min_interval: text(model, "interval"),
+            repeats: repeats.iter().cloned().chain(repeat).collect(),
+            library_uid: reference["uid"].as_str().map(str::to_string),
+            ..Self::default()
+        };
+        let targets = list(model, "targets");
+        // Grafana runs hidden queries only as the input of expressions.
+        let has_expression = targets
+            .iter()
+            .any(|target| sources.target_plugin(target, model) == Some(EXPRESSION));
+        for target in targets {
+            if has_expression || target["hide"] != true {
+                panel.add(sources.classify(target, model));
+            }
+        }
+        panel
+    }
+
+    /// Disabled annotations count too, since any viewer can switch them on.
+    pub(super) fn from_annotation(annotation: &Value, sources: &DataSources) -> Self {
+        let mut panel = Self {
+            title: format!("annotation {}", text(annotation, "name")),
+            ..Self::default()
+        };
+        if annotation["builtIn"] != 1 && annotation["builtIn"] != true {
+            // Older versions of Grafana keep the query in the annotation itself.
+            panel.add(match sources.classify(&annotation["target"], annotation) {
+                Target::Inert | Target::Unrelated => sources.classify(annotation, annotation),
+                target => target,
+            });
+        }
+        panel
+    }
+
+    fn add(&mut self, target: Target) {
+        match target {
+            Target::InfluxQl(query) => self.queries.push(query),
+            Target::Unsupported(query, reason) => {
+                self.skipped.push(Skipped::new(&self.title, query, reason));
+            }
+            Target::Unrelated => self.unrelated += 1,
+            Target::Inert => {}
+        }
+    }
+
+    /// Resolves this reference to a library panel.
+    pub(super) fn with_library_model(&self, uid: &str, model: Option<&Panel>) -> Self {
+        let mut panel = model.unwrap_or(self).clone();
+        panel.title.clone_from(&self.title);
+        panel.repeats.extend(self.repeats.iter().cloned());
+        // Some versions of Grafana save a copy of the queries with the reference.
+        let has_copy = !self.queries.is_empty() || !self.skipped.is_empty() || self.unrelated > 0;
+        if model.is_none() && !has_copy {
+            let reason = format!(
+                "the library panel {uid} was not found; use --grafana, or export the dashboard for another instance"
+            );
+            panel.skipped.push(Skipped::new(&self.title, "", reason));
+        }
+        panel
+    }
+}

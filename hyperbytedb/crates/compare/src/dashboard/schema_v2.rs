@@ -1,0 +1,124 @@
+//! Converts a dashboard of schema v2 (`v2alpha1`, `v2beta1`, `v2`) to the parts of the classic model that hold queries.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Map, Value, json};
+
+use super::{list, text};
+
+/// What the rows, tabs and grid items of a layout add to the elements.
+#[derive(Default)]
+struct Layout<'a> {
+    /// By the name of an element, the variables by which it or its rows and tabs repeat.
+    repeats: BTreeMap<&'a str, Vec<&'a str>>,
+    variables: Vec<&'a Value>,
+}
+
+pub fn to_classic(spec: &Value) -> Value {
+    let mut layout = Layout::default();
+    layout.visit(&spec["layout"], &[]);
+    let elements = spec["elements"].as_object().into_iter().flatten();
+    let panels = elements.map(|(name, element)| {
+        let repeats = layout.repeats.get(name.as_str()).into_iter().flatten();
+        let repeat = |inner, variable| json!({ "repeat": variable, "panels": [inner] });
+        repeats.fold(panel(&element["spec"]), repeat)
+    });
+    let variables = list(spec, "variables").iter();
+    let variables = variables.chain(layout.variables.iter().copied());
+    let annotations = list(spec, "annotations").iter().map(annotation);
+    json!({
+        "title": spec["title"],
+        "timezone": spec["timeSettings"]["timezone"],
+        "panels": panels.collect::<Value>(),
+        "templating": { "list": variables.map(variable).collect::<Value>() },
+        "annotations": { "list": annotations.collect::<Value>() },
+    })
+}
+
+impl<'a> Layout<'a> {
+    /// The JSON parser limits the depth.
+    fn visit(&mut self, node: &'a Value, outer_repeats: &[&'a str]) {
+        let spec = &node["spec"];
+        let mut repeats = outer_repeats.to_vec();
+        repeats.extend(spec["repeat"]["value"].as_str());
+        self.variables.extend(list(spec, "variables"));
+        if let Some(name) = spec["element"]["name"].as_str() {
+            self.repeats.insert(name, repeats.clone());
+        }
+        let children = ["items", "rows", "tabs", "elements"].map(|key| list(spec, key));
+        for child in children.into_iter().flatten().chain(spec.get("layout")) {
+            self.visit(child, &repeats);
+        }
+    }
+}
+
+fn panel(spec: &Value) -> Value {
+    let data = &spec["data"]["spec"];
+    let targets = list(data, "queries").iter().map(|query| {
+        let mut target = target(&query["spec"]);
+        target.insert("hide".to_string(), query["spec"]["hidden"].clone());
+        Value::Object(target)
+    });
+    json!({
+        "id": spec["id"],
+        "title": spec["title"],
+        "libraryPanel": spec["libraryPanel"],
+        "interval": data["queryOptions"]["interval"],
+        "targets": targets.collect::<Value>(),
+    })
+}
+
+/// The member `query` of a panel query, an annotation or a variable, as a classic target.
+fn target(owner: &Value) -> Map<String, Value> {
+    let mut target = members(&owner["query"]["spec"]);
+    target.insert("datasource".to_string(), data_source(owner));
+    target
+}
+
+fn data_source(owner: &Value) -> Value {
+    let query = &owner["query"];
+    // In v2alpha1 the kind of a query is its plugin, and the data source stands next to it.
+    match (query["kind"].as_str(), owner.get("datasource")) {
+        (Some("DataQuery"), _) => json!({ "type": query["group"] }),
+        (_, Some(reference)) => reference.clone(),
+        (plugin, None) => json!({ "type": plugin }),
+    }
+}
+
+fn annotation(annotation: &Value) -> Value {
+    let spec = &annotation["spec"];
+    json!({
+        "name": spec["name"],
+        "builtIn": spec["builtIn"],
+        "datasource": data_source(spec),
+        "query": spec["legacyOptions"]["query"],
+        "target": target(spec),
+    })
+}
+
+fn variable(variable: &Value) -> Value {
+    let spec = &variable["spec"];
+    let mut classic = Value::Object(members(spec));
+    let kind = text(variable, "kind").to_lowercase();
+    let kind = kind.trim_end_matches("variable");
+    classic["type"] = kind.into();
+    match kind {
+        "text" => classic["type"] = "textbox".into(),
+        "switch" => classic["current"] = json!({ "value": spec["current"] }),
+        "datasource" => classic["query"] = spec["pluginId"].clone(),
+        "adhoc" if variable["group"].is_string() => {
+            classic["datasource"] = json!({ "type": variable["group"] });
+        }
+        "query" => {
+            let query = &spec["query"]["spec"];
+            classic["query"] = query.get("__legacyStringValue").unwrap_or(query).clone();
+            classic["datasource"] = data_source(spec);
+        }
+        _ => {}
+    }
+    classic
+}
+
+fn members(value: &Value) -> Map<String, Value> {
+    value.as_object().cloned().unwrap_or_default()
+}

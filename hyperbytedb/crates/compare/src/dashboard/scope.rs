@@ -1,0 +1,256 @@
+//! Interpolates variables into queries, as Grafana's InfluxDB data source does.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use regex::{Captures, Regex};
+
+use super::date::format_date;
+use super::interval::interval;
+use super::panel::Panel;
+
+/// The number of points in a panel of typical width.
+const PANEL_POINTS: i64 = 1000;
+/// Variables can refer to each other, so a small file could otherwise expand without bound.
+const QUERY_BYTES_MAX: usize = 1 << 20;
+
+/// `$name`, `[[name:format]]` and `${name.path:format}`.
+static REFERENCE: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"\$(\w+)|\[\[(\w+)(?::(\w+))?\]\]|\$\{(\w[^:}]*)(?::([^}]+))?\}")
+        .expect("the pattern is valid")
+});
+/// A regular expression of InfluxQL, together with the operator or keyword that tells it from a division.
+static REGEX_LITERAL: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"(?i)(?:[=!]~|\bfrom|\bselect|\bby|[.,(])\s*/(?:\\.|[^/\\\n])+/")
+        .expect("the pattern is valid")
+});
+
+/// Why a query cannot be rebuilt.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum InterpolationError {
+    #[error("the variable ${0} is not defined in the dashboard, or only Grafana knows its value")]
+    Undefined(String),
+    #[error("the variable ${0} has no saved value, and its options do not come from InfluxQL")]
+    NoValue(String),
+    #[error("the format in {0} is not supported")]
+    Format(String),
+    #[error("it is longer than {} MiB with the values of its variables", QUERY_BYTES_MAX >> 20)]
+    TooLong,
+}
+
+/// The selected options of a variable.
+#[derive(Debug, Clone)]
+pub(super) struct Selection {
+    values: Vec<String>,
+    texts: Vec<String>,
+    /// True for a custom "All" value, which is never escaped or quoted.
+    is_verbatim: bool,
+}
+
+/// The values of all variables for one time range.
+#[derive(Debug, Clone)]
+pub struct Scope {
+    /// A variable that has no value makes only the queries fail that use it.
+    variables: BTreeMap<String, Result<Selection, InterpolationError>>,
+    /// Grafana's own variables. Those of the dashboard take precedence, which matters for `$interval`.
+    built_in: BTreeMap<&'static str, Selection>,
+    /// In milliseconds.
+    range: i64,
+    timezone: String,
+}
+
+impl Selection {
+    pub fn new(values: Vec<String>, texts: Vec<String>) -> Self {
+        Self {
+            values,
+            texts,
+            is_verbatim: false,
+        }
+    }
+
+    pub fn verbatim(value: String) -> Self {
+        Self {
+            values: vec![value],
+            texts: vec!["All".to_string()],
+            is_verbatim: true,
+        }
+    }
+
+    fn join(&self, separator: &str, write: impl Fn(&str) -> String) -> String {
+        let values: Vec<String> = self.values.iter().map(|value| write(value)).collect();
+        values.join(separator)
+    }
+
+    fn as_regex(&self) -> String {
+        let alternatives = self.join("|", |value| {
+            let mut escaped = String::new();
+            for letter in value.chars() {
+                if r"\^$*+?.()|[]{}/".contains(letter) {
+                    escaped.push('\\');
+                }
+                escaped.push(letter);
+            }
+            escaped
+        });
+        match self.values.len() {
+            0 | 1 => alternatives,
+            _ => format!("({alternatives})"),
+        }
+    }
+
+    /// `None` if the format is not supported.
+    fn format(&self, format: Option<&str>, is_in_regex: bool, timezone: &str) -> Option<String> {
+        let is_list = self.values.len() > 1;
+        Some(match format {
+            Some("text") => self.texts.join(" + "),
+            _ if self.is_verbatim => self.values.concat(),
+            Some("regex") => self.as_regex(),
+            None if is_list || is_in_regex => self.as_regex(),
+            Some("glob") if is_list => format!("{{{}}}", self.values.join(",")),
+            Some("json") if is_list => serde_json::Value::from(self.values.clone()).to_string(),
+            None | Some("raw" | "csv" | "glob" | "json") => self.values.join(","),
+            Some("pipe") => self.values.join("|"),
+            Some("singlequote") => self.join(",", |value| quoted(value, "'", "\\'")),
+            Some("doublequote") => self.join(",", |value| quoted(value, "\"", "\\\"")),
+            Some("sqlstring") => self.join(",", |value| quoted(value, "'", "''")),
+            Some(format) => {
+                let (name, pattern) = format.split_once(':').unwrap_or((format, "iso"));
+                let time = self.values.first().filter(|_| name == "date")?;
+                format_date(time.parse().ok()?, pattern, timezone)?
+            }
+        })
+    }
+}
+
+fn quoted(value: &str, quote: &str, escaped_quote: &str) -> String {
+    format!("{quote}{}{quote}", value.replace(quote, escaped_quote))
+}
+
+impl Scope {
+    /// Times are in milliseconds. `filters` are conditions to add to `$timeFilter`.
+    pub(super) fn new(from: i64, to: i64, timezone: &str, filters: &[String]) -> Self {
+        // There is no browser whose zone could be used.
+        let timezone = match timezone {
+            "" | "browser" | "utc" => "UTC",
+            name => name,
+        };
+        let range = to.saturating_sub(from);
+        let mut scope = Self {
+            variables: BTreeMap::new(),
+            built_in: BTreeMap::new(),
+            range,
+            timezone: timezone.to_string(),
+        };
+        let times = format!("time >= {from}ms and time <= {to}ms");
+        scope.define("timeFilter", [&[times], filters].concat().join(" AND "));
+        scope.define("__from", from);
+        scope.define("__to", to);
+        scope.define("__range", format!("{}s", range / 1000));
+        scope.define("__range_s", range / 1000);
+        scope.define("__range_ms", range);
+        scope.define("__timezone", timezone);
+        // What the user has typed into a drop-down list.
+        scope.define("__searchFilter", "");
+        scope.define_interval("");
+        scope
+    }
+
+    fn define(&mut self, name: &'static str, value: impl ToString) {
+        let value = vec![value.to_string()];
+        self.built_in
+            .insert(name, Selection::new(value.clone(), value));
+    }
+
+    fn define_interval(&mut self, minimum: &str) {
+        let (text, milliseconds) = interval(self.range, PANEL_POINTS, minimum);
+        self.define("__interval", &text);
+        self.define("interval", &text);
+        self.define("__interval_ms", milliseconds);
+    }
+
+    pub(super) fn insert(&mut self, name: &str, selection: Result<Selection, InterpolationError>) {
+        self.variables.insert(name.to_string(), selection);
+    }
+
+    /// The length of the time range in milliseconds.
+    pub(super) fn range(&self) -> i64 {
+        self.range
+    }
+
+    /// The scope of a panel's queries. Of a repeated panel, it is that of the first copy.
+    #[must_use]
+    pub fn for_panel(&self, panel: &Panel) -> Self {
+        let mut scope = self.clone();
+        scope.define_interval(&self.interpolate(&panel.min_interval).unwrap_or_default());
+        for name in &panel.repeats {
+            if let Some(Ok(selection)) = scope.variables.get_mut(name) {
+                selection.values.truncate(1);
+                selection.texts.truncate(1);
+            }
+        }
+        scope
+    }
+
+    /// Replaces the references to variables by their values.
+    ///
+    /// # Errors
+    /// When a value or a format is unknown.
+    pub fn interpolate(&self, query: &str) -> Result<String, InterpolationError> {
+        let mut literals = REGEX_LITERAL.find_iter(query).peekable();
+        let mut output = String::new();
+        let mut copied = 0;
+        for reference in REFERENCE.captures_iter(query) {
+            let span = reference.get(0).map_or(0..0, |whole| whole.range());
+            while literals
+                .next_if(|literal| literal.end() <= span.start)
+                .is_some()
+            {}
+            let is_in_regex = literals
+                .peek()
+                .is_some_and(|literal| literal.start() < span.start);
+            output.push_str(&query[copied..span.start]);
+            output.push_str(&self.expand(&reference, is_in_regex)?);
+            copied = span.end;
+            if output.len() > QUERY_BYTES_MAX {
+                return Err(InterpolationError::TooLong);
+            }
+        }
+        Ok(output + &query[copied..])
+    }
+
+    fn expand(
+        &self,
+        reference: &Captures,
+        is_in_regex: bool,
+    ) -> Result<String, InterpolationError> {
+        let (whole, name) = (&reference[0], variable_name(reference));
+        let selection = match (self.variables.get(name), self.built_in.get(name)) {
+            (Some(Err(error)), _) => return Err(error.clone()),
+            (Some(Ok(selection)), _) | (None, Some(selection)) => selection,
+            _ if name.starts_with("__") || whole.starts_with("${") => {
+                return Err(InterpolationError::Undefined(name.to_string()));
+            }
+            // Grafana leaves it too, and it may be plain text, as in `AS "$USD"`.
+            _ => return Ok(whole.to_string()),
+        };
+        let format = reference.get(3).or(reference.get(5));
+        selection
+            .format(
+                format.map(|part| part.as_str()),
+                is_in_regex,
+                &self.timezone,
+            )
+            .ok_or_else(|| InterpolationError::Format(whole.to_string()))
+    }
+}
+
+fn variable_name<'a>(reference: &Captures<'a>) -> &'a str {
+    let name = [1, 2, 4].into_iter().find_map(|group| reference.get(group));
+    name.map_or("", |name| name.as_str())
+}
+
+/// The names of the variables that a text refers to.
+pub(super) fn references(text: &str) -> impl Iterator<Item = &str> {
+    let references = REFERENCE.captures_iter(text);
+    references.map(|reference| variable_name(&reference))
+}

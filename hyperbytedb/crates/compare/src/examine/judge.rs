@@ -1,0 +1,124 @@
+//! Decides whether a pair of responses is evidence. Two equal errors or two empty results are equal responses, but they
+//! do not show that a query works on the new server.
+
+use serde_json::Value;
+
+use super::question::Question;
+use super::{NoReply, Side};
+use crate::difference::{Difference, Kind};
+use crate::document::{Document, Series};
+use crate::request::{Reply, Request};
+use crate::verdict::{Verdict, compare};
+
+/// `old` is `None` if there is no old server; the new one is then checked against the question's expectation.
+pub fn judge(
+    question: &Question,
+    old: Option<&Result<Reply, NoReply>>,
+    new: &Result<Reply, NoReply>,
+) -> Verdict {
+    match (old, new) {
+        (_, Err(reason @ NoReply::Writes)) => Verdict::Skipped(reason.to_string()),
+        (Some(Ok(old)), Ok(new)) => {
+            let verdict = compare(&question.request, old, new);
+            qualify(question, verdict, &[(Side::Old, old), (Side::New, new)])
+        }
+        (None, Ok(new)) => {
+            let unmet = question.expectation.unmet(new);
+            let verdict = unmet.map_or(Verdict::Same, |unmet| Verdict::Differs(vec![unmet]));
+            qualify(question, verdict, &[(Side::New, new)])
+        }
+        (Some(Err(_)), Err(_)) => Verdict::BothFailed,
+        (Some(Err(_)), Ok(_)) => Verdict::Unstable,
+        (old, Err(reason)) => {
+            let old = old.and_then(|old| old.as_ref().ok());
+            let status = old.map_or(Value::Null, |old| old.status.into());
+            let reason = format!("no response: {reason}").into();
+            Verdict::Differs(vec![Difference::new(
+                Kind::Status,
+                "status",
+                status,
+                reason,
+            )])
+        }
+    }
+}
+
+/// Replaces the result of a comparison if the responses had no content.
+fn qualify(question: &Question, verdict: Verdict, replies: &[(Side, &Reply)]) -> Verdict {
+    let errors: Vec<Option<String>> = replies
+        .iter()
+        .map(|(_, reply)| error_message(reply))
+        .collect();
+    let denied = replies
+        .iter()
+        .zip(&errors)
+        .find_map(|((side, reply), error)| access_denied(*side, reply.status, error.as_deref()?));
+    if let Some(denied) = denied.filter(|_| !matches!(verdict, Verdict::Harmless(_))) {
+        return denied;
+    }
+    let all_failed = errors.iter().all(Option::is_some) && !question.expectation.is_error();
+    let request = &question.request;
+    match verdict {
+        Verdict::Differs(differences) if !(all_failed && differences.iter().all(is_wording)) => {
+            Verdict::Differs(differences)
+        }
+        _ if all_failed => {
+            Verdict::Refused(errors.into_iter().flatten().next().unwrap_or_default())
+        }
+        _ if replies.iter().all(|(_, reply)| is_empty(request, reply)) => Verdict::Empty,
+        verdict => verdict,
+    }
+}
+
+/// Returns true if both servers failed at the same statement, only with different words or statuses.
+fn is_wording(difference: &Difference) -> bool {
+    let both_failed = !difference.old.is_null() && !difference.new.is_null();
+    matches!(difference.kind, Kind::Error | Kind::Status) && both_failed
+}
+
+/// The verdict for a server that rejected doctor's own user. Its reason is the same for all queries, so that the report
+/// shows one problem.
+pub fn access_denied(side: Side, status: u16, message: &str) -> Option<Verdict> {
+    // Both servers also answer 403 to requests that nobody may send, such as Flux.
+    let is_denied = status == 401 || status == 403 && message.contains("authoriz");
+    let option = match side {
+        Side::Old => "--from-user",
+        Side::New => "--user",
+    };
+    is_denied.then(|| {
+        Verdict::Refused(format!(
+            "the {side} server denied access; name an administrator with {option}"
+        ))
+    })
+}
+
+/// The error of a request, or of its first statement that failed.
+pub fn error_message(reply: &Reply) -> Option<String> {
+    match Document::of(reply) {
+        Document::Error(error) => Some(error),
+        Document::Results(results) => results.into_iter().find_map(|result| result.error),
+        _ => (reply.status >= 400).then(|| format!("HTTP status {}", reply.status)),
+    }
+}
+
+/// Returns true if a query succeeded and returned nothing but timestamps and nulls.
+fn is_empty(request: &Request, reply: &Reply) -> bool {
+    let has_values = |series: &Series| {
+        let skipped = usize::from(series.columns.first().is_some_and(|name| name == "time"));
+        let mut cells = series
+            .values
+            .iter()
+            .flat_map(|row| row.iter().skip(skipped));
+        cells.any(|cell| !cell.is_null())
+    };
+    let is_query = request.statements().is_some() && request.is_reading();
+    is_query
+        && reply.status == 200
+        && match Document::of(reply) {
+            Document::Empty => true,
+            Document::Results(results) => results
+                .iter()
+                .all(|result| result.error.is_none() && !result.series.iter().any(has_values)),
+            _ => false,
+        }
+}
