@@ -106,8 +106,11 @@ fn an_influxdb_equals_itself_and_each_planted_fault_is_found() {
         dashboards.add("", json.as_bytes()).expect("a dashboard");
     }
     let report = examined(&influxdb, Vec::new(), Some(dashboards));
+    // Versions before 1.8 lack some routes that clients use.
+    let no_route = Verdict::Refused("HTTP status 404".to_string());
+    let unrouted = report.findings.iter().filter(|one| one.verdict == no_route);
     assert_eq!(
-        report.total.same + report.total.empty,
+        report.total.same + report.total.empty + unrouted.count(),
         report.findings.len(),
         "{report}"
     );
