@@ -11,10 +11,9 @@ mod worker;
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use points::Batch;
 use storage::Engine;
 
@@ -37,9 +36,10 @@ pub struct Subscriber(Arc<Shared>);
 struct Shared {
     engine: Arc<Engine>,
     statistics: Arc<Statistics>,
-    /// Checked by every write, because most servers have no subscriptions.
-    has_backlogs: AtomicBool,
-    backlogs: RwLock<HashMap<Target, Arc<Backlog>>>,
+    /// Each with the number of subscriptions that read it.
+    backlogs: RwLock<HashMap<Target, (Arc<Backlog>, usize)>>,
+    /// `None` if subscriptions are off.
+    tasks: Mutex<Option<worker::Tasks>>,
 }
 
 impl Subscriber {
@@ -48,7 +48,7 @@ impl Subscriber {
         Self(Arc::new(Shared {
             engine,
             statistics,
-            has_backlogs: AtomicBool::new(false),
+            tasks: Mutex::default(),
             backlogs: RwLock::default(),
         }))
     }
@@ -58,30 +58,39 @@ impl Subscriber {
     #[must_use]
     pub fn subscribed(&self, database: &str, policy: Option<&str>, passed: &str) -> Option<Target> {
         let shared = &self.0;
-        if !shared.has_backlogs.load(Ordering::Relaxed) {
-            return None;
-        }
+        let (target, subscriptions) = shared.engine.with_schema(|schema| {
+            let database = schema.write_target(database, shared.engine.now_ns()).ok()?;
+            let policy = &database.policy(policy).ok()?.name;
+            let subscriptions = database.subscriptions.iter();
+            let count = subscriptions
+                .filter(|subscription| subscription.policy == *policy)
+                .count();
+            (count > 0).then(|| ((database.stored_name().to_string(), policy.clone()), count))
+        })?;
         if !passed.is_empty() {
             let own = self.identity();
             if passed.split(',').any(|server| server.trim() == own) {
                 return None;
             }
         }
-        let target = shared.engine.with_schema(|schema| {
-            let database = schema.write_target(database, shared.engine.now_ns()).ok()?;
-            Some((
-                database.stored_name().to_string(),
-                database.policy(policy).ok()?.name.clone(),
-            ))
-        })?;
-        let is_subscribed = shared.backlogs.read().contains_key(&target);
-        is_subscribed.then_some(target)
+        let served = || shared.backlogs.read().get(&target).map(|(_, count)| *count);
+        if served() != Some(subscriptions) {
+            // A new subscription must get this write, and the worker only polls.
+            self.update_tasks();
+        }
+        served().map(|_| target.clone())
+    }
+
+    fn update_tasks(&self) {
+        if let Some(tasks) = self.0.tasks.lock().as_mut() {
+            tasks.update(&self.0);
+        }
     }
 
     /// Queues points for all destinations of a policy.
     pub fn publish(&self, target: &Target, batch: &Batch, passed: &str) {
         let backlog = self.0.backlogs.read().get(target).cloned();
-        let Some(backlog) = backlog else { return };
+        let Some((backlog, _)) = backlog else { return };
         let (mut lines, mut points) = (Vec::new(), 0);
         for table in &batch.tables {
             for row in 0..table.times.len() {

@@ -3,7 +3,6 @@
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use certificates::{ClientFiles, Content, TlsError};
@@ -37,8 +36,10 @@ pub struct Settings {
 type Key = (String, Subscription);
 
 /// The worker that delivers points to all subscriptions.
-pub struct Delivery {
-    subscriber: Subscriber,
+pub struct Delivery(Subscriber);
+
+/// The delivery tasks of all subscriptions.
+pub(super) struct Tasks {
     settings: Settings,
     tls: Option<Arc<ClientConfig>>,
     running: HashMap<Key, Vec<Running>>,
@@ -65,15 +66,29 @@ impl Delivery {
             true => None,
             false => Some(Arc::new(files.config(&Content::read(&paths)?, None)?)),
         };
-        Ok(Self {
-            subscriber,
+        *subscriber.0.tasks.lock() = Some(Tasks {
             settings,
             tls,
             running: HashMap::new(),
-        })
+        });
+        Ok(Self(subscriber))
     }
+}
 
-    fn start(&self, (database, subscription): &Key, backlog: &Arc<Backlog>) -> Vec<Running> {
+impl Drop for Delivery {
+    fn drop(&mut self) {
+        // The tasks refer to the state that holds them, so they would never end.
+        self.0.0.tasks.lock().take();
+    }
+}
+
+impl Tasks {
+    fn start(
+        &self,
+        shared: &Arc<Shared>,
+        (database, subscription): &Key,
+        backlog: &Arc<Backlog>,
+    ) -> Vec<Running> {
         let urls = subscription.destinations.iter();
         let destinations = urls.filter_map(|url| {
             let url = url.parse().ok()?;
@@ -90,7 +105,7 @@ impl Delivery {
         let target = (database.clone(), subscription.policy.clone());
         let start = |destinations| {
             Running(tokio::spawn(deliver(
-                self.subscriber.0.clone(),
+                shared.clone(),
                 (target.clone(), backlog.cursor()),
                 destinations,
                 self.settings.buffer_age_max,
@@ -99,13 +114,9 @@ impl Delivery {
         let groups = groups.into_iter().filter(|group| !group.is_empty());
         groups.map(start).collect()
     }
-}
 
-impl Worker for Delivery {
-    const NAME: &'static str = "subscriptions";
-
-    async fn work(&mut self) {
-        let shared = self.subscriber.0.clone();
+    /// Starts and stops tasks so that they match the schema.
+    pub(super) fn update(&mut self, shared: &Arc<Shared>) {
         let wanted: HashSet<Key> = shared.engine.with_schema(|schema| {
             let databases = schema.databases.values();
             let all = databases.flat_map(|database| {
@@ -116,21 +127,29 @@ impl Worker for Delivery {
         });
         self.running.retain(|key, _| wanted.contains(key));
         let previous = shared.backlogs.read().clone();
-        let mut backlogs: HashMap<Target, Arc<Backlog>> = HashMap::new();
+        let mut backlogs: HashMap<Target, (Arc<Backlog>, usize)> = HashMap::new();
         for key in wanted {
             let target = (key.0.clone(), key.1.policy.clone());
-            let backlog = backlogs.entry(target).or_insert_with_key(|target| {
+            let (backlog, subscriptions) = backlogs.entry(target).or_insert_with_key(|target| {
                 let new = || Arc::new(Backlog::new(self.settings.buffer_bytes_max));
-                previous.get(target).cloned().unwrap_or_else(new)
+                let backlog = previous.get(target).map(|(backlog, _)| backlog.clone());
+                (backlog.unwrap_or_else(new), 0)
             });
+            *subscriptions += 1;
             if !self.running.contains_key(&key) {
-                let started = self.start(&key, backlog);
+                let started = self.start(shared, &key, backlog);
                 self.running.insert(key, started);
             }
         }
-        let has_backlogs = !backlogs.is_empty();
         *shared.backlogs.write() = backlogs;
-        shared.has_backlogs.store(has_backlogs, Ordering::Relaxed);
+    }
+}
+
+impl Worker for Delivery {
+    const NAME: &'static str = "subscriptions";
+
+    async fn work(&mut self) {
+        self.0.update_tasks();
     }
 
     async fn rest(&mut self) {
