@@ -41,6 +41,7 @@ use node::layers::{
     ShedLayer, TimeoutLayer, TraceLayer,
 };
 use node::memory::GiveBack;
+use node::migration::MigrationService;
 use node::mirror::{BucketFiles, Mirror, MirrorError, MirrorStatus};
 use node::monitor::metrics::{self, Scrape, Sources, Upkeep};
 use node::monitor::{Diagnostics, Statistics};
@@ -450,6 +451,7 @@ impl Services {
             },
             compactions: Compactions::default(),
             backups: Backups::default(),
+            migration: MigrationService::new(components.engine.clone(), components.changes()),
             panicked: workers.panicked(),
             mirror,
             scrape,

@@ -16,6 +16,7 @@ mod files;
 mod format;
 mod gate;
 mod import;
+mod migration;
 mod operate;
 mod origin;
 mod params;

@@ -19,7 +19,7 @@ const NODE: &[&[&str]] = &[
     &["http_client", "labelled", "outlive"],
     &["cardinality", "export", "layers", "worker"],
     &["auth", "feed", "memory", "mirror", "server"],
-    &["summary"],
+    &["migration", "summary"],
     &["monitor"],
     &["subscriber"],
     &["write"],

@@ -28,6 +28,8 @@ pub enum Kind {
     Rows,
     /// No payload: only the position of the origin counts.
     Marker,
+    /// One batch that a migration has copied, with a version of its own.
+    Migrated,
 }
 
 impl Kind {
@@ -37,11 +39,12 @@ impl Kind {
             Kind::Batch => 1,
             Kind::Rows => 2,
             Kind::Marker => 3,
+            Kind::Migrated => 4,
         }
     }
 
     fn of(code: u8) -> Option<Self> {
-        [Kind::Batch, Kind::Rows, Kind::Marker]
+        [Kind::Batch, Kind::Rows, Kind::Marker, Kind::Migrated]
             .into_iter()
             .find(|kind| kind.code() == code)
     }

@@ -1,6 +1,5 @@
 //! Brings everything of a real InfluxDB along: from its files, from backups, and while it runs.
 
-use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 use std::time::Duration;
@@ -166,7 +165,8 @@ fn everything_comes_along_from_files_backups_and_a_running_server() {
 
     let live = New::start();
     let said = live.migrate("run", old.client().url());
-    assert_eq!(said.status, Some(0), "{}", said.text);
+    assert_eq!(said.status, Some(3), "{}", said.text);
+    assert!(said.text.contains("\"boss\" is missing"), "{}", said.text);
     assert_equal(&POINTS, &points, &answers(live.node.client(), &POINTS));
 
     let files = old.stop();
@@ -176,7 +176,8 @@ fn everything_comes_along_from_files_backups_and_a_running_server() {
         assert_eq!(said.status, Some(0), "{}", said.text);
         assert!(said.text.contains("5200w"), "{}", said.text);
         let said = new.migrate("run", path(place));
-        assert_eq!(said.status, Some(0), "{}", said.text);
+        let status = if place == legacy { 3 } else { 0 };
+        assert_eq!(said.status, Some(status), "{}", said.text);
         assert!(said.text.contains("equal"), "{place:?}: {}", said.text);
         // The older form has the points of a single database.
         let count = if place == legacy { 5 } else { POINTS.len() };
@@ -264,20 +265,87 @@ fn an_interrupted_run_continues() {
     let said = new.migrate("run", path(files.path()));
     assert_eq!(said.status, Some(0), "{}", said.text);
     assert_equal(&POINTS, &points, &answers(new.node.client(), &POINTS));
-    let state = fs::read_to_string(new.sandbox.path().join("state")).unwrap();
-    let brought = state
-        .lines()
-        .filter(|line| line.contains("\"brought\""))
-        .count();
     let said = new.migrate("run", path(files.path()));
     assert_eq!(said.status, Some(0), "{}", said.text);
-    let state = fs::read_to_string(new.sandbox.path().join("state")).unwrap();
-    let again = state
-        .lines()
-        .filter(|line| line.contains("\"brought\""))
-        .count();
-    assert_eq!(
-        again, brought,
-        "a shard that has not changed was brought again"
+    assert!(said.text.contains("9 shards unchanged"), "{}", said.text);
+}
+
+#[test]
+fn run_that_would_undo_newer_data_is_rejected() {
+    let (old, other) = (InfluxDb::start().unwrap(), InfluxDb::start().unwrap());
+    for server in [&old, &other] {
+        server.client().run("CREATE DATABASE d");
+        server.client().write("d", "m v=1 1\nm v=2 2");
+    }
+    let (files, other) = (old.stop(), other.stop());
+    let new = New::start();
+    let client = new.node.client();
+    let expect = |said: Said, status, text: &str| {
+        assert_eq!(said.status, Some(status), "{}", said.text);
+        assert!(said.text.contains(text), "{}", said.text);
+    };
+    // A delete from before the migration does not hide its points.
+    client.run("CREATE DATABASE d");
+    client.write("d", "m v=0 1");
+    let _dropped = client.query("d", "DROP MEASUREMENT m");
+    expect(new.migrate("run", path(files.path())), 0, "equal");
+    expect(
+        new.migrate("run", path(other.path())),
+        1,
+        "another InfluxDB",
     );
+    let rename = client
+        .get("/query?db=d&q=ALTER+MEASUREMENT+m+RENAME+TO+n")
+        .text();
+    assert!(rename.contains("being migrated"), "{rename}");
+
+    let copy = || {
+        // The user hyperbytedb_migration with the password x.
+        let login = [("authorization", "Basic aHlwZXJieXRlZGJfbWlncmF0aW9uOng=")];
+        client
+            .send("POST", "/write?db=d", &login, "m v=3 3")
+            .unwrap()
+            .status
+    };
+    assert_eq!(copy(), 204);
+    expect(
+        new.migrate("finish", ""),
+        1,
+        "after the source of the last run",
+    );
+    expect(new.migrate("run", path(files.path())), 0, "equal");
+    expect(new.migrate("finish", ""), 0, "migration finished");
+    assert_eq!(copy(), 409);
+
+    let _deleted = client.query("d", "DELETE FROM m WHERE time = 1");
+    expect(new.migrate("run", path(files.path())), 1, "is finished");
+    assert_eq!(client.rows("d", "SELECT v FROM m").len(), 1);
+}
+
+#[test]
+fn final_run_frees_fields_that_influxdb_has_dropped_and_must_be_whole() {
+    let old = InfluxDb::start().unwrap();
+    old.client().run("CREATE DATABASE d");
+    old.client().write("d", "k v=1i,w=1 1\nz v=1 1");
+    let mut new = New::start();
+    assert_eq!(new.migrate("run", old.client().url()).status, Some(0));
+    let _dropped = old.client().query("d", "DROP MEASUREMENT k");
+    old.client().write("d", "k v=\"s\" 1");
+    let statements = ["SHOW FIELD KEYS ON d", "SELECT * FROM d..k"];
+    let expected = answers(old.client(), &statements);
+    let files = old.stop();
+
+    let mut partial = new.command("run", path(files.path()));
+    let partial = partial.args(["--start", "1970-01-02T00:00:00Z"]).output();
+    assert!(partial.unwrap().status.success());
+    assert_eq!(new.migrate("finish", "").status, Some(1));
+    for step in ["run", "finish"] {
+        let said = new.migrate(step, path(files.path()));
+        assert_eq!(said.status, Some(0), "{}", said.text);
+        assert_eq!(answers(new.node.client(), &statements), expected);
+        new.node.stop();
+        new.node = new.sandbox.start();
+        assert_eq!(answers(new.node.client(), &statements), expected);
+    }
+    new.node.client().write("d", "k v=\"t\" 2");
 }

@@ -311,6 +311,7 @@ fn write_status(error: &WriteError) -> StatusCode {
             | StorageError::DatabaseReplaced(_)
             | StorageError::Stopped(_) => StatusCode::SERVICE_UNAVAILABLE,
             StorageError::DamagedEntry { .. } => StatusCode::BAD_REQUEST,
+            StorageError::Migration(_) => StatusCode::CONFLICT,
             StorageError::PointTooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         },
@@ -319,6 +320,7 @@ fn write_status(error: &WriteError) -> StatusCode {
 
 fn feed_status(error: &FeedError) -> StatusCode {
     match error {
+        FeedError::Storage(StorageError::Migration(_)) => StatusCode::CONFLICT,
         FeedError::Storage(_) => StatusCode::INTERNAL_SERVER_ERROR,
         FeedError::Refused(_) => StatusCode::BAD_REQUEST,
         FeedError::ReplicatorDown { .. }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hyper::header::ORIGIN;
+use hyper::header::{AUTHORIZATION, ORIGIN};
 use hyper::http::request::Parts;
 use hyper::{Method, Response};
 use storage::Engine;
@@ -14,9 +14,10 @@ use super::format::Format;
 use super::request::{Admitted, Parameters};
 use super::route::{self, Access};
 use super::routes::{check_head, count_answer, count_request};
-use node::auth::{AuthError, Exposed, Forbidden, Identity, Users};
+use node::auth::{AuthError, Credentials, Exposed, Forbidden, Identity, Person, Users};
 use node::feed::Cluster;
 use node::layers::{Gate, HeadError, PeerCertificate, Peers};
+use node::migration::COPY_USER;
 use node::monitor::Statistics;
 
 /// Requires credentials where a route needs them. Also refuses every request that can be refused by its head alone,
@@ -92,6 +93,9 @@ impl HttpGate {
             cluster.wait_for_first_catch_up().await;
         }
         let identity = self.users.identify(request).await?;
+        if identity == Identity::Server && is_copy_user(request) {
+            return Ok(Identity::Person(Arc::new(Person::unprivileged(COPY_USER))));
+        }
         let Some(cluster) = self
             .cluster
             .as_ref()
@@ -103,6 +107,12 @@ impl HttpGate {
         known.map_err(|error| AuthError::NoAdminYet(error.to_string()))?;
         Ok(self.users.identify(request).await?)
     }
+}
+
+/// Even without authentication, the name of this user marks the copies of a migration.
+fn is_copy_user(request: &Parts) -> bool {
+    request.headers.contains_key(AUTHORIZATION)
+        && matches!(Credentials::of(request), Ok(Credentials::Password { user, .. }) if user == COPY_USER)
 }
 
 fn refuse(request: &Parts, error: &HttpError, pretty: bool) -> Response<AnswerBody> {

@@ -41,6 +41,7 @@ pub async fn handle(
         options: options.collect(),
     };
     let template = WriteRequest {
+        migrated: None,
         identity: request.identity.clone(),
         origin: Origin::Local,
         passed: String::new(),

@@ -53,6 +53,7 @@ pub enum Action {
     Export,
     Import,
     Digest,
+    Migration,
     Cardinality,
     Console,
     Root,
@@ -339,6 +340,14 @@ with `by=field` for each field of each series. Two databases with equal sums hol
 and `end` choose. `points/src/digest.rs` says how a value is hashed.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/digest?db=home&measurement=weather""#,
         ..Route::for_admins("/api/v1/digest", "GET", Action::Digest)
+    },
+    Route {
+        returns_points: true,
+        about: "Serves `hyperbytedb migrate` and `hyperbytedb shadow`: see [from-influxdb.md](from-influxdb.md). The last \
+part of the path names the operation; `status` says whether a migration is open, and which databases it copies. The other \
+operations may change between versions, so use the commands of the node's version.",
+        example: r#"curl --fail --request POST "$HYPERBYTEDB_URL/api/v1/migration/status""#,
+        ..Route::for_admins("/api/v1/migration/{id}", "POST", Action::Migration)
     },
     Route {
         access: Access::Anybody,

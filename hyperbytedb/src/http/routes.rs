@@ -23,12 +23,13 @@ use super::format::Format;
 use super::request::{Admitted, Received};
 use super::route::{self, Action, Route};
 use super::{
-    backup, buckets, cardinality, cluster, console, cors, delete, files, import, operate, ping,
-    prometheus, query, replicate, write,
+    backup, buckets, cardinality, cluster, console, cors, delete, files, import, migration,
+    operate, ping, prometheus, query, replicate, write,
 };
 use node::continuous::ContinuousList;
 use node::feed::Cluster;
 use node::layers::{Authorize, UnknownPage};
+use node::migration::MigrationService;
 use node::mirror::MirrorStatus;
 use node::monitor::metrics::Scrape;
 use node::monitor::{Diagnostics, Statistics, vars};
@@ -54,6 +55,7 @@ pub struct Backends {
     pub continuous: ContinuousList,
     pub compactions: Compactions,
     pub backups: Backups,
+    pub migration: MigrationService,
     /// The background workers that panicked.
     pub panicked: PanickedWorkers,
     pub mirror: MirrorStatus,
@@ -209,6 +211,9 @@ impl Backends {
             Action::Export => backup::export(engine, request),
             Action::Import => import::handle(self.write.clone(), request, engine).await,
             Action::Digest => backup::digest(engine, request),
+            Action::Migration => {
+                Box::pin(migration::handle(&self.migration, engine, request)).await
+            }
             Action::Console => console::page(&request.headers, self.has_console),
             Action::Root => console::redirect(&request.headers, self.has_console),
             Action::Cardinality => cardinality::count(engine, parameters),

@@ -3,7 +3,7 @@
 use hyper::HeaderMap;
 use hyper::header::CONTENT_TYPE;
 use points::line_protocol::Precision;
-use storage::{Engine, OldNames, Origin};
+use storage::{Engine, MigratedWrite, OldNames, Origin, Version};
 use tower::{Service, ServiceExt};
 
 use super::Answer;
@@ -14,6 +14,7 @@ use super::target::Target;
 use node::auth::{AuthError, Identity};
 use node::feed::Level;
 use node::layers::Authorize;
+use node::migration::COPY_USER;
 use node::subscriber::PASSED;
 use node::write::{
     BodyFormat, Consistency, WriteError, WriteRequest, WriteService, check_current_name,
@@ -45,12 +46,13 @@ pub fn check(
     identity: &Identity,
     engine: &Engine,
 ) -> Result<(Target, Precision, Level), HttpError> {
-    let target = authorized(
-        Target::of_database(parameters)?,
-        parameters,
-        identity,
-        engine,
-    )?;
+    let target = Target::of_database(parameters)?;
+    // The engine decides where copies may go.
+    let target = if is_copy(identity) {
+        target
+    } else {
+        authorized(target, parameters, identity, engine)?
+    };
     let precision = Precision::parse(parameters.get("precision").unwrap_or_default())
         .map_err(WriteError::Precision)?;
     let level = Consistency::check(parameters.get("consistency").unwrap_or_default())?;
@@ -84,6 +86,27 @@ pub fn check_v2(
     let target = authorized(Target::of_bucket(parameters)?, parameters, identity, engine)?;
     let level = Consistency::check(parameters.get("consistency").unwrap_or_default())?;
     Ok((target, precision, level))
+}
+
+/// Returns true if the server that is being migrated forwards the write.
+fn is_copy(identity: &Identity) -> bool {
+    identity.name() == Some(COPY_USER)
+}
+
+/// The part that a write has in a migration.
+fn migrated(request: &Received, origin: Origin) -> Result<Option<MigratedWrite>, HttpError> {
+    if is_copy(&request.identity) {
+        return Ok(Some(MigratedWrite::Copy));
+    }
+    let Some(run) = request.parameters.get("migration_run") else {
+        return Ok(None);
+    };
+    match run.parse() {
+        Ok(version) if origin == Origin::Imported => Ok(Some(MigratedWrite::Run(Version(version)))),
+        _ => Err(HttpError::Parameter(format!(
+            "migration_run takes the number of a run, and needs the header {IMPORTED}"
+        ))),
+    }
 }
 
 /// Authorizes a write, and replaces an old name of its database unless `forward=false`.
@@ -137,10 +160,16 @@ async fn store(
         (Origin::Imported, Some(given)) => given.to_string(),
         _ => target.database,
     };
+    let migrated = migrated(request, origin)?;
+    let identity = match migrated {
+        Some(MigratedWrite::Copy) => Identity::Server,
+        _ => request.identity.clone(),
+    };
     let service = service.ready().await?;
     service
         .call(WriteRequest {
-            identity: request.identity.clone(),
+            identity,
+            migrated,
             origin,
             passed: passed.to_string(),
             database,

@@ -1,15 +1,18 @@
-//! `hyperbytedb migrate`: brings the databases of an InfluxDB 1.x along, and proves that nothing is missing.
+//! `hyperbytedb migrate` and `hyperbytedb shadow`: copy an InfluxDB 1.x to a node, and verify the result.
 //!
-//! It is a client of a running node, so limits, back-pressure and replication hold as for every write. `plan` shows what
-//! is there, `run` brings it, `verify` compares both sides, `status` shows how far it is, and `finish` creates what must
-//! not run on both servers.
+//! Both are clients of a running node, so limits, back-pressure and replication apply as to every write. The node keeps
+//! the state of the migration and stores the copied data below everything that its own clients do
+//! (`storage::migration`), so runs can be repeated and killed at any point. A run describes the source's schema
+//! (`schema`), divides each policy's time into ranges (`ranges`), and replaces and verifies those that have changed
+//! (`worker`, `verification`). The state file only serves `migrate status`.
 
 mod chunks;
-mod claim;
 mod finish;
 mod later;
+mod losses;
+mod node_api;
 mod plan;
-mod proof;
+mod ranges;
 mod reading;
 mod report;
 mod run;
@@ -20,6 +23,8 @@ mod server;
 mod shadow;
 mod source;
 mod state;
+mod verification;
+mod worker;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -28,52 +33,76 @@ use clap::{Args, Subcommand, ValueEnum};
 use url::Url;
 
 use super::connection::Connection;
-use super::output::{Failed, ended};
+use super::output::ended;
 use selection::Selection;
 pub use shadow::Shadow;
-use source::{Old, Source};
+use source::SourceOptions;
 
-/// The name of the subscriptions by which an old server copies new points to its successor.
+/// The name of the subscriptions by which InfluxDB copies new points to the node.
 const SUBSCRIPTION: &str = "hyperbytedb";
+/// The database that `shadow subscribe` writes its test point to, and drops again.
+const PROBE_DATABASE: &str = "_hyperbytedb_probe";
 
-/// Bring the databases of an InfluxDB 1.x along, with a proof that nothing is missing
+/// Copy the databases and users of an InfluxDB 1.x to this node, and verify that nothing is missing
 #[derive(Debug, Clone, Args)]
 pub struct Migrate {
     #[command(subcommand)]
-    what: What,
+    command: Command,
 }
 
 #[derive(Debug, Clone, Subcommand)]
-enum What {
-    /// Show what there is to bring, how much, and what cannot be brought
+enum Command {
+    /// Show what a run would copy, and what cannot be read
     Plan(plan::Plan),
-    /// Create databases, retention policies and users, bring all points, and compare both sides.
+    /// Copy the schema, the users and all points, and verify them.
     ///
-    /// An interrupted run continues where it was. Databases, policies and users that exist stay as they are.
+    /// Repeat it as often as you like: each run applies what has changed in InfluxDB, deletes included, and never undoes
+    /// what clients have done on this node. The exit status is 3 if something could not be read or created, and 5 if
+    /// values are missing.
     Run(run::Run),
-    /// Compare both sides again without writing anything
-    Verify(run::Run),
-    /// Show what was brought so far
+    /// Compare every value of InfluxDB with this node, without writing anything.
+    ///
+    /// The exit status is 5 if a value is missing or differs, and 3 if the source cannot be read completely.
+    Verify(run::Verify),
+    /// Show the result of the last run
     Status(finish::Status),
-    /// Create the continuous queries and subscriptions, when the old server no longer runs them
+    /// End the migration after the final run: create the continuous queries and backfill their results
     Finish(finish::Finish),
+    /// Abandon the migration. What was copied stays, and continuous queries are not created
+    Cancel(finish::Cancel),
+}
+
+/// The node that is migrated to.
+#[derive(Debug, Clone, Args)]
+pub struct TargetOptions {
+    /// URL of the HyperbyteDB node (default: --url)
+    #[arg(long, alias = "target")]
+    to: Option<Url>,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+impl TargetOptions {
+    fn connection(&self) -> Connection {
+        match &self.to {
+            Some(url) => self.connection.clone().at(url.clone()),
+            None => self.connection.clone(),
+        }
+    }
 }
 
 /// The source and the target of a migration.
 #[derive(Debug, Clone, Args)]
 pub struct Task {
     #[command(flatten)]
-    old: Old,
-    /// URL of the node that gets it (default: --url)
-    #[arg(long)]
-    to: Option<Url>,
+    source: SourceOptions,
+    #[command(flatten)]
+    target: TargetOptions,
     #[command(flatten)]
     selection: Selection,
     /// Parts of the schema to leave out
     #[arg(long, value_delimiter = ',')]
     skip: Vec<Part>,
-    #[command(flatten)]
-    connection: Connection,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -84,37 +113,15 @@ enum Part {
     Subscriptions,
 }
 
-/// The file that keeps the state of a migration.
+/// The file with the report of a migration.
 #[derive(Debug, Clone, Args)]
 pub struct StateFile {
-    /// File that keeps the state of the migration, to continue it and to show it later
+    /// File that keeps the report for `migrate status`. The node itself knows what was copied
     #[arg(long, default_value = "migration.jsonl")]
     state: PathBuf,
 }
 
 impl Task {
-    fn node(&self) -> Connection {
-        match &self.to {
-            Some(url) => self.connection.clone().at(url.clone()),
-            None => self.connection.clone(),
-        }
-    }
-
-    /// Opens the old server's files, or asks it.
-    ///
-    /// # Errors
-    /// When nothing of an InfluxDB is there, or a selected database is missing.
-    fn open(&self) -> Result<Source, Failed> {
-        let source = self.old.open()?;
-        let databases = source.schema().databases.iter();
-        let names: Vec<&str> = databases.map(|own| own.name.as_str()).collect();
-        if let Some(unknown) = self.selection.unknown(&names).first() {
-            let names = names.join(", ");
-            return Err(format!("there is no database {unknown}; there are {names}").into());
-        }
-        Ok(source)
-    }
-
     fn wants(&self, part: Part) -> bool {
         !self.skip.contains(&part)
     }
@@ -128,11 +135,12 @@ pub fn run_shadow(shadow: &Shadow) -> ExitCode {
 
 #[must_use]
 pub fn run(migrate: &Migrate) -> ExitCode {
-    ended(match &migrate.what {
-        What::Plan(plan) => plan.show(),
-        What::Run(run) => run.bring(),
-        What::Verify(run) => run.verify(),
-        What::Status(status) => status.show(),
-        What::Finish(finish) => finish.run(),
+    ended(match &migrate.command {
+        Command::Plan(plan) => plan.show(),
+        Command::Run(run) => run.run(),
+        Command::Verify(verify) => verify.run(),
+        Command::Status(status) => status.show(),
+        Command::Finish(finish) => finish.run(),
+        Command::Cancel(cancel) => cancel.run(),
     })
 }

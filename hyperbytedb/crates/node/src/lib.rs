@@ -12,6 +12,7 @@ pub mod http_client;
 mod labelled;
 pub mod layers;
 pub mod memory;
+pub mod migration;
 pub mod mirror;
 pub mod monitor;
 pub mod outlive;

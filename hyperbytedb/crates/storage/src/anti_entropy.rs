@@ -13,7 +13,7 @@ mod spans;
 
 pub use cells::{Cell, DigestQuery};
 pub(crate) use cells::{busy_hours, cells, series_digests};
-pub(crate) use rows::{visit_points, visit_rows};
+pub(crate) use rows::{batch_of, visit_points, visit_rows};
 
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
 
 /// The approximate number of rows that are read at once, and the bytes of memory they may take.
-const PORTION: (u64, u64) = (1 << 16, 16 << 20);
+pub(crate) const PORTION: (u64, u64) = (1 << 16, 16 << 20);
 
 /// The nanoseconds from the beginning of the first hour to the end of the last.
 fn time_of(hours: (i64, i64)) -> (i64, i64) {

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::catalog::database::Database;
 use crate::catalog::file::FileEntry;
+use crate::catalog::migration::Migration;
 use crate::catalog::record::{ColumnDef, LastRun, TableName, Tombstone, User};
 use crate::clock::Version;
 use crate::engine::Engine;
@@ -27,6 +28,8 @@ use crate::table::schema::Schema;
 pub const MANIFEST_FORMAT: u32 = 1;
 /// The format of manifests with altered databases, which earlier versions would misread.
 const MANIFEST_FORMAT_ALTERED: u32 = 2;
+/// The format of manifests with a migration, whose tombstones earlier versions would misread.
+const MANIFEST_FORMAT_MIGRATION: u32 = 3;
 
 /// The contents of a backup, with the files that hold them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +52,8 @@ pub struct Manifest {
     #[serde(default)]
     pub last_runs: Vec<LastRun>,
     pub tables: Vec<ManifestTable>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migration: Option<Migration>,
 }
 
 /// A measurement in a policy.
@@ -82,11 +87,11 @@ impl Manifest {
                 message: format!("{:?} is no path of a data file", file.path),
             });
         }
-        match self.format <= MANIFEST_FORMAT_ALTERED {
+        match self.format <= MANIFEST_FORMAT_MIGRATION {
             true => Ok(()),
             false => Err(StorageError::LaterFormat {
                 format: self.format.into(),
-                known: MANIFEST_FORMAT_ALTERED.into(),
+                known: MANIFEST_FORMAT_MIGRATION.into(),
             }),
         }
     }
@@ -157,10 +162,14 @@ impl Engine {
         let is_wanted = |name: &str| database.is_none_or(|wanted| wanted == name);
         let databases = wanted_databases(&schema, is_wanted);
         let manifest = Manifest {
-            format: match databases.iter().any(Database::is_altered) {
-                true => MANIFEST_FORMAT_ALTERED,
-                false => MANIFEST_FORMAT,
+            format: if schema.migration.is_some() {
+                MANIFEST_FORMAT_MIGRATION
+            } else if databases.iter().any(Database::is_altered) {
+                MANIFEST_FORMAT_ALTERED
+            } else {
+                MANIFEST_FORMAT
             },
+            migration: migration(&schema, database),
             db_id: state.identity.read().db_id,
             database: database.map(str::to_string),
             taken_ns: state.clock.now_ns(),
@@ -188,6 +197,16 @@ fn entry_of(file: &FileHandle) -> FileEntry {
         clean_seq: file.clean_seq(),
         ..FileEntry::clone(file)
     }
+}
+
+/// The record of the migration, or the part of it that concerns one database.
+fn migration(schema: &Schema, database: Option<&str>) -> Option<Migration> {
+    let mut migration = schema.migration.clone()?;
+    if let Some(database) = database {
+        migration.users.clear();
+        migration.databases.retain(|name, _| name == database);
+    }
+    Some(migration)
 }
 
 fn wanted_databases(schema: &Schema, is_wanted: impl Fn(&str) -> bool) -> Vec<Database> {

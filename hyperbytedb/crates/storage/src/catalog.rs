@@ -28,6 +28,7 @@ pub mod change;
 mod commits;
 pub mod database;
 pub mod file;
+pub mod migration;
 pub mod names;
 pub mod pin;
 pub mod record;
@@ -60,6 +61,8 @@ const SUMS: u8 = b'h';
 const COMMITS: u8 = b'm';
 const CLOCK: u8 = b'k';
 const RENAME: u8 = b'r';
+const MIGRATION: u8 = b'o';
+const VERIFIED: u8 = b'e';
 
 /// The format of the records. Version 1 kept tombstones below tables, and did not record its format.
 const FORMAT_VERSION: u64 = 2;
@@ -72,7 +75,10 @@ const FORMAT_ALTERED: u64 = 4;
 /// Version 4 with a record for each rename of a measurement. Version 4 kept them all in the database's record, which
 /// every rename wrote again. A catalog gets this version with its first one.
 const FORMAT_RENAME_RECORDS: u64 = 5;
-const FORMAT_LATEST: u64 = FORMAT_RENAME_RECORDS;
+/// Version 5 with a migration, whose versions, tombstones and WAL entries an earlier version would misread. A catalog
+/// gets it when its first one is opened.
+const FORMAT_MIGRATION: u64 = 6;
+const FORMAT_LATEST: u64 = FORMAT_MIGRATION;
 
 /// The position up to which the WAL is flushed, and the state of the clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
+pub mod migrated;
 pub mod trust;
 
 const NODE_BITS: u32 = 10;
@@ -30,6 +31,12 @@ impl Version {
     pub fn time_ns(self) -> i64 {
         // 42 bits of milliseconds fit.
         self.millis().cast_signed() * 1_000_000
+    }
+
+    /// The lowest and the highest version of several such pairs.
+    pub(crate) fn bounds(pairs: impl Iterator<Item = (Version, Version)>) -> (Version, Version) {
+        let widest = pairs.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)));
+        widest.unwrap_or_default()
     }
 
     /// Lower than every version that a clock issues.
@@ -203,6 +210,12 @@ impl HybridClock {
         }
         self.observe(Version(latest_ms << (NODE_BITS + COUNTER_BITS)));
         false
+    }
+
+    /// As [`HybridClock::now_ns`], in milliseconds.
+    #[must_use]
+    pub fn now_ms(&self) -> u64 {
+        millis(self.now_ns())
     }
 
     /// Nanoseconds since 1970 by the wall clock, or by cluster time if the wall clock is wrong.

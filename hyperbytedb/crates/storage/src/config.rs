@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::clock::Version;
+
 const DAY_NS: i64 = 86_400_000_000_000;
 
 /// The split of data into files, and the contents of files.
@@ -12,6 +14,14 @@ pub struct FileLayout {
     pub partition_ns: i64,
     /// Keep the version of every row.
     pub keep_versions: bool,
+}
+
+impl FileLayout {
+    /// Returns true if a file with values between these versions needs a version for each value. Migrated values must
+    /// stay below those of clients and apart from those of other runs.
+    pub(crate) fn needs_versions(&self, (oldest, newest): (Version, Version)) -> bool {
+        self.keep_versions || (oldest.is_migrated() && oldest != newest)
+    }
 }
 
 impl Default for FileLayout {

@@ -9,6 +9,7 @@ pub(crate) mod delete;
 pub(crate) mod field;
 pub(crate) mod forget;
 pub(crate) mod measurement;
+pub(crate) mod migration;
 pub(crate) mod policy;
 pub(crate) mod rename;
 pub(crate) mod snapshot;
@@ -19,7 +20,9 @@ use std::sync::Arc;
 
 use crate::catalog::CatalogTransaction;
 use crate::catalog::applied::{Applied, AppliedResult};
+use crate::catalog::change::Change;
 use crate::catalog::database::Database;
+use crate::catalog::migration::{Author, Migration};
 use crate::catalog::pin::DatabasePin;
 use crate::clock::Version;
 use crate::error::Result;
@@ -35,6 +38,8 @@ pub(crate) struct Order<'a> {
     pub entry: Option<(&'a Applied, &'a AppliedResult)>,
     /// The change is refused unless these names still denote the same databases.
     pub pins: &'a [DatabasePin],
+    /// The change, for the record of an open migration.
+    pub change: Option<(&'a Change, Author)>,
 }
 
 impl Order<'_> {
@@ -44,16 +49,33 @@ impl Order<'_> {
         for pin in self.pins {
             state.schema.read().check_pin(pin)?;
         }
+        let migration = self.migration_after(state)?;
+        if migration.is_some() {
+            changes.migration(migration.as_ref());
+        }
         if let Some((applied, result)) = self.entry {
             changes.applied(applied);
             changes.applied_result(result);
         }
         state.catalog.commit(changes)?;
+        if migration.is_some() {
+            state.schema.write().migration = migration;
+        }
         if let Some((applied, result)) = self.entry {
             state.clock.observe(applied.version);
             state.applied.set(applied.clone(), [result.clone()]);
         }
         Ok(())
+    }
+
+    /// The record of the open migration after the change; `None` if it stays as it is.
+    fn migration_after(&self, state: &EngineState) -> Result<Option<Migration>> {
+        let schema = state.schema.read();
+        match (self.change, schema.open_migration()) {
+            (Some((change, author)), Ok(migration)) => migration.after(change, author),
+            (Some((_, Author::Migration { .. })), Err(error)) => Err(error),
+            _ => Ok(None),
+        }
     }
 }
 

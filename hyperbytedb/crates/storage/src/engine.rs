@@ -5,6 +5,7 @@ mod damaged_log;
 mod feed;
 mod listing;
 mod local_files;
+mod migration;
 mod recovery;
 mod replicate;
 mod schema_changes;

@@ -136,6 +136,31 @@ pub enum StorageError {
     SchemaBehind { needed: u64, applied: u64 },
     #[error("a point of {bytes} bytes is too large for a cluster, where one may have {limit}")]
     PointTooLarge { bytes: usize, limit: usize },
+    #[error("{0}")]
+    Migration(#[from] MigrationError),
+}
+
+/// A request that conflicts with the state of the migration.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum MigrationError {
+    #[error(
+        "no migration is open: `hyperbytedb shadow subscribe` or `hyperbytedb migrate run` opens one"
+    )]
+    NotOpen,
+    #[error("database {0:?} is not part of the open migration: `hyperbytedb migrate run` adds it")]
+    NotLinked(String),
+    #[error("a client has dropped {0} here, so the migration no longer copies into it")]
+    DroppedByClient(String),
+    #[error(
+        "another `hyperbytedb migrate run` has begun to copy database {0:?}: let that one finish"
+    )]
+    LaterRun(String),
+    #[error("a client has changed the schema meanwhile: try again")]
+    SchemaChanged,
+    #[error("database {0:?} is being migrated: rename after `hyperbytedb migrate finish`")]
+    Rename(String),
+    #[error("this node has had {0} migrations, which is the limit: use `hyperbytedb import`")]
+    TooMany(u32),
 }
 
 pub type Result<T> = std::result::Result<T, StorageError>;
@@ -165,6 +190,7 @@ impl StorageError {
             StorageError::QueryChanged => Some("query_changed"),
             StorageError::TooManyRenames { .. } => Some("too_many_renames"),
             StorageError::Regex { .. } => Some("invalid_regex"),
+            StorageError::Migration(_) => Some("migration"),
             StorageError::WriteBufferFull { .. }
             | StorageError::DiskFull(_)
             | StorageError::Io { .. }

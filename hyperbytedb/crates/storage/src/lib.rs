@@ -27,6 +27,7 @@ mod lock;
 pub mod long_work;
 mod memtable;
 pub mod metrics;
+pub mod migration;
 mod orphans;
 mod parquet;
 mod purge;
@@ -68,7 +69,7 @@ pub use engine::{
     ComparedTable, Contents, Day, Engine, EngineStatus, Environment, FeedPosition, FileList,
     OwnEntries, ReplicateRequest, Replicated, WriteOptions, WriteRequest,
 };
-pub use error::{Result, StorageError};
+pub use error::{MigrationError, Result, StorageError};
 pub use files::{Answer, FileHandle, Remote};
 pub use lock::{DirectoryLock, LOCK_FILE};
 pub use memtable::run::SortedRun;
@@ -89,5 +90,5 @@ pub use table::Table;
 pub use table::schema::Schema;
 pub use wal::{Gap, LogPosition, LogWatermark, Origin, Watermark};
 pub use write::group_commit::WriteReport;
-pub use write::target::OldNames;
+pub use write::target::{MigratedWrite, OldNames};
 pub use write::validate::Rejected;

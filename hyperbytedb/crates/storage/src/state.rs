@@ -191,6 +191,11 @@ impl EngineState {
         policy.kept_since(planned_ns, self.config.layout.partition_ns)
     }
 
+    /// Returns true if points may arrive that are older than a delete: from other nodes, or from a migration.
+    pub fn expects_late_writes(&self) -> bool {
+        self.config.layout.keep_versions || self.schema.read().open_migration().is_ok()
+    }
+
     /// The version of a change: the one that another node gave it, otherwise the next one.
     pub fn version_of(&self, given: Option<Version>) -> Version {
         match given {

@@ -259,6 +259,14 @@ impl TableInner {
         self.files.extend(added);
     }
 
+    /// The first and last time, and the lowest and highest version, of each file and each run in memory.
+    pub fn source_bounds(&self) -> impl Iterator<Item = ((i64, i64), (Version, Version))> {
+        let runs = self.memtable.runs().iter().chain(&self.frozen);
+        let runs = runs.map(|run| ((run.min_time, run.max_time), run.versions()));
+        let files = self.files.iter();
+        runs.chain(files.map(|file| ((file.min_time, file.max_time), file.versions())))
+    }
+
     /// The highest version of any value.
     #[must_use]
     pub fn max_version(&self) -> Version {

@@ -38,13 +38,16 @@ const LEVELS: &[&[&str]] = &[
         "write",
     ],
     &["anti_entropy", "inspect", "retention", "scrub"],
+    &["migration"],
     &["engine"],
     &["backup"],
 ];
 
 /// Uses within a row or upwards: file handles contain catalog entries, and paths their names; the catalog stores
-/// watermarks of other WALs; errors contain versions and full disks; checks of free space are valid for a time.
+/// watermarks of other WALs; errors contain versions and full disks; checks of free space are valid for a time;
+/// the layout of a file depends on its versions.
 const EXCEPTIONS: &[(&str, &str)] = &[
+    ("config", "clock"),
     ("disk", "clock"),
     ("files", "catalog"),
     ("catalog", "wal"),

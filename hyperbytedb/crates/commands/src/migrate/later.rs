@@ -1,46 +1,13 @@
-//! Continuous queries and subscriptions, which start when the old server is off: otherwise both would run them.
+//! Continuous queries, which start when InfluxDB is off: before that, neither server has all points.
 
-use influxdb_files::{ContinuousQuery, Schema, Subscription};
-use influxql::ast::{CreateSubscription, Measurement, SelectStatement, Source, Statement};
+use influxdb_files::ContinuousQuery;
+use influxql::ast::{Measurement, SelectStatement, Source, Statement};
 use influxql::parse_statement;
 
 use super::selection::Selection;
 
-/// The statements that `hyperbytedb migrate finish` executes.
-pub fn statements(schema: &Schema, selection: &Selection, skipped: [bool; 2]) -> Vec<String> {
-    let [without_queries, without_subscriptions] = skipped;
-    let mut statements = Vec::new();
-    for database in &schema.databases {
-        let Some(target) = selection.target(&database.name) else {
-            continue;
-        };
-        if !without_queries {
-            let queries = database.continuous_queries.iter();
-            statements.extend(queries.map(|query| create_query(query, selection)));
-        }
-        let policies = database.policies.iter().filter(|_| !without_subscriptions);
-        for policy in policies.filter(|policy| selection.wants_policy(&policy.name)) {
-            let own = policy.subscriptions.iter();
-            let own = own.filter(|subscription| subscription.name != super::SUBSCRIPTION);
-            statements.extend(own.map(|own| create_subscription(own, target, &policy.name)));
-        }
-    }
-    statements
-}
-
-fn create_subscription(subscription: &Subscription, database: &str, policy: &str) -> String {
-    let create = CreateSubscription {
-        name: subscription.name.clone(),
-        database: database.to_string(),
-        retention_policy: policy.to_string(),
-        mode: subscription.mode.clone(),
-        destinations: subscription.destinations.clone(),
-    };
-    Statement::CreateSubscription(create).to_string()
-}
-
 /// The statement of a continuous query, with the new names of databases.
-fn create_query(query: &ContinuousQuery, selection: &Selection) -> String {
+pub fn create_query(query: &ContinuousQuery, selection: &Selection) -> String {
     let Ok(Statement::CreateContinuousQuery(mut create)) = parse_statement(&query.query) else {
         // The node tells what is wrong with it.
         return query.query.clone();

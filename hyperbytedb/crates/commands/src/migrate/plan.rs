@@ -1,13 +1,14 @@
-//! Shows what there is to bring.
+//! `migrate plan`: shows what a run would copy.
 
 use std::time::Instant;
 
 use clap::Args;
 use influxdb_files::{Database, RetentionPolicy};
+use node::migration::describe_duration;
+use node::migration::protocol::Status;
 
 use super::super::output::{Failed, aligned, bytes, count, on_a_line, print, time};
 use super::Task;
-use super::schema::duration_name;
 use super::selection::Selection;
 use super::source::{Shard, Source};
 
@@ -21,13 +22,14 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Prints what a run would bring.
+    /// Prints what a run would copy.
     ///
     /// # Errors
     /// When nothing of an InfluxDB is there, or a selected database is missing.
     pub fn show(&self) -> Result<(), Failed> {
-        let source = self.task.open()?;
+        let source = self.task.source.open()?;
         let schema = source.schema();
+        self.task.selection.resolve(schema, &Status::default())?;
         let shards = source.shards();
         let mut rows = vec![
             [
@@ -53,7 +55,8 @@ impl Plan {
                 queries => format!("{queries} continuous queries"),
             }
         ));
-        for note in source.unread() {
+        let (notes, problems) = source.remarks();
+        for note in problems.into_iter().chain(notes) {
             text.push_str(&on_a_line(&note));
             text.push('\n');
         }
@@ -72,12 +75,12 @@ impl Plan {
             .iter()
             .filter(|(_, shard)| shard.bytes <= SAMPLE_BYTES);
         let sample = small.max_by_key(|(_, shard)| shard.bytes);
-        let Some((place, sample)) = sample.or(selected.iter().min_by_key(|(_, shard)| shard.bytes))
+        let Some((_, sample)) = sample.or(selected.iter().min_by_key(|(_, shard)| shard.bytes))
         else {
             return Ok(());
         };
         let (began, mut values) = (Instant::now(), 0);
-        source.read(*place, &mut |piece| {
+        source.open_shard(sample).read(&mut |piece| {
             if let Ok(table) = piece {
                 values += table.rows() * table.fields.len();
             }
@@ -123,7 +126,7 @@ fn row_of(
     vec![
         name,
         policy.name.clone(),
-        duration_name(policy.duration),
+        describe_duration(policy.duration),
         own.len().to_string(),
         bytes(own.iter().map(|shard| shard.bytes).sum()),
         first,

@@ -1,18 +1,13 @@
-//! Reads a shard: decides which points the node gets, and sums up what it must hold then.
+//! Reads shards, and decides which of their points the node gets.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
 
-use influxql::TIME_MIN;
-use points::digest::{ValueDigest, visit_digests};
 use points::{FieldColumn, Table, Values};
 
 use super::super::output::Failed;
-use super::claim::{Claim, EXPIRED, Lost, Sum};
-use super::source::{Loss, Shard, Source};
-
-/// Points that expire this soon are brought but not compared, because they may be gone by then.
-pub const SOON: i64 = 3_600_000_000_000;
+use super::losses::{EXPIRED, Loss, Losses};
+use super::source::OpenShard;
 
 /// The times of the points that the node gets, in nanoseconds since 1970.
 #[derive(Debug, Clone, Copy)]
@@ -22,56 +17,34 @@ pub struct Window {
     pub last: i64,
     /// The node removes earlier points.
     pub kept_since: i64,
+    /// InfluxDB removes earlier points.
+    pub source_kept_since: i64,
+    /// The reason for the points between the two.
+    pub shortened: &'static str,
+    /// Earlier points are copied but not compared, because they may have expired by then.
+    pub compared_since: i64,
 }
 
-impl Window {
-    /// The first time that is compared.
-    pub fn claimed_since(&self) -> i64 {
-        match self.kept_since {
-            TIME_MIN => self.first,
-            kept_since => self.first.max(kept_since.saturating_add(SOON)),
-        }
-    }
-}
-
-/// Reads a shard and hands on what the node is to store.
+/// Reads shards and passes on what the node is to store. Returns what it does not get.
 ///
 /// # Errors
-/// When the shard cannot be opened, and the errors of `hand_on`.
+/// When a server stops responding, and the errors of `take`.
 pub fn read(
-    source: &Source,
-    (place, shard): (usize, &Shard),
+    shards: Vec<OpenShard<'_>>,
     window: Window,
-    lost: &mut Lost,
-    hand_on: &mut dyn FnMut(&Table) -> Result<(), Failed>,
-) -> Result<Claim, Failed> {
-    let first = window.claimed_since().max(shard.start);
-    let (mut sum, mut last) = (ValueDigest::default(), first);
-    source.read(place, &mut |piece| {
-        let table = match piece {
-            Ok(table) => table,
-            Err(loss) => {
-                lost.add(loss);
+    take: &mut dyn FnMut(&Table) -> Result<(), Failed>,
+) -> Result<Losses, Failed> {
+    let mut lost = Losses::default();
+    for shard in shards {
+        shard.read(&mut |piece| {
+            let table = piece.map_err(|loss| lost.add(loss)).ok();
+            let Some(table) = table.and_then(|table| selected(table, window, &mut lost)) else {
                 return Ok(());
-            }
-        };
-        let Some(table) = selected(table, window, lost) else {
-            return Ok(());
-        };
-        for table in storable(table, lost) {
-            if let Some(claimed) = between(&table, first, i64::MAX) {
-                visit_digests(&claimed, &mut |_, _, digest| sum.add(digest));
-                last = last.max(claimed.times.last().copied().unwrap_or(last));
-            }
-            hand_on(&table)?;
-        }
-        Ok(())
-    })?;
-    Ok(Claim {
-        first,
-        last,
-        sum: Sum::from(sum),
-    })
+            };
+            storable(table, &mut lost).iter().try_for_each(&mut *take)
+        })?;
+    }
+    Ok(lost)
 }
 
 /// The rows of a series between two times, both inclusive; `None` if there are none.
@@ -85,16 +58,23 @@ pub fn between(table: &Table, first: i64, last: i64) -> Option<Cow<'_, Table>> {
     }
 }
 
-fn selected(table: Table, window: Window, lost: &mut Lost) -> Option<Table> {
-    let expired = table
-        .times
-        .partition_point(|time| *time < window.kept_since);
-    if expired > 0 {
-        lost.add(Loss {
-            count: expired as u64,
-            reason: EXPIRED.to_string(),
-            place: table.measurement.clone(),
-        });
+fn selected(table: Table, window: Window, lost: &mut Losses) -> Option<Table> {
+    let before = |limit: i64| {
+        let limit = limit.clamp(window.first, window.last.saturating_add(1));
+        table.times.partition_point(|time| *time < limit)
+    };
+    let expired = before(window.kept_since.min(window.source_kept_since));
+    for (count, reason) in [
+        (expired - before(window.first), EXPIRED),
+        (before(window.kept_since) - expired, window.shortened),
+    ] {
+        if count > 0 {
+            lost.add(Loss {
+                count: count as u64,
+                reason: reason.to_string(),
+                location: table.measurement.clone(),
+            });
+        }
     }
     let first = window.first.max(window.kept_since);
     match between(&table, first, window.last)? {
@@ -105,7 +85,7 @@ fn selected(table: Table, window: Window, lost: &mut Lost) -> Option<Table> {
 
 /// Splits a table if a write cannot express it: with two types of a field, or with numbers that are not finite, which are
 /// left out.
-fn storable(mut table: Table, lost: &mut Lost) -> Vec<Table> {
+fn storable(mut table: Table, lost: &mut Losses) -> Vec<Table> {
     let mut has_gaps = false;
     for field in &mut table.fields {
         let gone = leave_out_infinite(field);
@@ -114,7 +94,7 @@ fn storable(mut table: Table, lost: &mut Lost) -> Vec<Table> {
             lost.add(Loss {
                 count: gone,
                 reason: "infinite numbers, which InfluxQL cannot express".to_string(),
-                place: format!("{} {}", table.measurement, field.name),
+                location: format!("{} {}", table.measurement, field.name),
             });
         }
     }
@@ -213,7 +193,7 @@ mod tests {
             Values::Integer(vec![0, 0, 7, 0]),
             Some(vec![false, false, true, false]),
         );
-        let mut lost = Lost::default();
+        let mut lost = Losses::default();
         let tables = storable(table(vec![field("f", infinite, None), second]), &mut lost);
         let rows: Vec<_> = tables.iter().map(|table| table.times.clone()).collect();
         assert_eq!(rows, [vec![1], vec![3, 4], vec![3]]);
@@ -228,12 +208,14 @@ mod tests {
             first: 0,
             last: 3,
             kept_since: 2,
+            source_kept_since: 2,
+            shortened: "",
+            compared_since: 2,
         };
         let values = Values::Boolean(vec![true; 4]);
-        let mut lost = Lost::default();
+        let mut lost = Losses::default();
         let kept = selected(table(vec![field("b", values, None)]), window, &mut lost);
         assert_eq!(kept.unwrap().times, [2, 3]);
         assert_eq!(lost.0.values().next().unwrap().count, 1);
-        assert_eq!(window.claimed_since(), 2 + SOON);
     }
 }

@@ -1,32 +1,28 @@
-//! Brings shards, the newest first, and compares both sides.
+//! `migrate run` and `migrate verify`.
 
 use std::collections::BTreeMap;
 use std::thread;
-use std::time::Instant;
 
 use chrono::Utc;
 use clap::Args;
-use influxql::TIME_MIN;
+use node::migration::protocol::{CompleteRequest, DatabaseStatus, Status, SyncResponse};
 use parking_lot::Mutex;
+use storage::Version;
+use storage::migration::{Outcome, Scope};
 
-use super::super::connection::{Connection, ConnectionError};
-use super::super::output::{Failed, Partly};
+use super::super::output::Failed;
 use super::super::progress::Progress;
-use super::claim::{Claim, Lost};
+use super::node_api::NodeApi;
 use super::plan::Plan;
-use super::proof::{Here, Proof, There, prove};
-use super::reading::{Window, read};
-use super::schema::{self, Durations};
-use super::sending::{Target, send};
-use super::source::{Loss, Shard, Source};
-use super::state::{Begun, Brought, State, Step, Steps};
-use super::{Part, StateFile, Task, later, report};
+use super::selection::Selection;
+use super::source::{Shard, Source};
+use super::state::{Endpoints, Report, State, Step};
+use super::worker::{Job, JobResult, JobTarget, Worker};
+use super::{StateFile, Task, ranges, report, schema};
 
-/// The header of writes that bring the history of another database.
-const IMPORT: (&str, &str) = ("x-hyperbytedb-import", "true");
-
+/// The options that `run` and `verify` share.
 #[derive(Debug, Clone, Args)]
-pub struct Run {
+struct Pass {
     #[command(flatten)]
     task: Task,
     #[command(flatten)]
@@ -34,101 +30,124 @@ pub struct Run {
     /// Number of shards to read at the same time (default: one for each processor, and 1 from a running server)
     #[arg(long)]
     workers: Option<usize>,
-    /// Only show what there is, how much, and how long reading it takes, as `plan` does
+    /// Only show what there is and how much, as `plan` does
     #[arg(long)]
     dry_run: bool,
 }
 
+#[derive(Debug, Clone, Args)]
+pub struct Run {
+    #[command(flatten)]
+    pass: Pass,
+    /// Take the source for InfluxDB's current state, although it seems older than the last run's or from another
+    /// server, or although the migration was finished
+    #[arg(long)]
+    force: bool,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct Verify {
+    #[command(flatten)]
+    pass: Pass,
+    /// Exit with status 0 if clients have changed or deleted values here and nothing is missing otherwise
+    #[arg(long)]
+    allow_client_changes: bool,
+}
+
 impl Run {
-    /// Brings what is missing, and compares both sides.
-    ///
     /// # Errors
-    /// When a part is missing or different afterwards.
-    pub fn bring(&self) -> Result<(), Failed> {
-        if self.dry_run {
-            let task = self.task.clone();
-            return Plan { task }.show();
+    /// When a part of the source is missing afterwards.
+    pub fn run(&self) -> Result<(), Failed> {
+        let task = &self.pass.task;
+        if self.pass.dry_run {
+            return Plan { task: task.clone() }.show();
         }
-        let source = self.task.open()?;
-        let node = self.task.node();
-        let begun = Begun {
-            from: self.task.old.name(),
+        let (source, node) = (task.source.open()?, task.target.connection());
+        let mut api = NodeApi::new(&node)?;
+        let before = api.status(None)?;
+        let selection = task.selection.resolve(source.schema(), &before)?;
+        check_time_range(&source, &selection)?;
+        let (start, end) = Some(selection.times())
+            .filter(|_| selection.has_time_range())
+            .unzip();
+        let endpoints = Endpoints {
+            from: task.source.name(),
             to: node.name(),
+            start,
+            end,
         };
-        let mut state = State::open(&self.file.state, &begun)?;
-        let (selection, schema) = (&self.task.selection, source.schema());
-        let with_users = self.task.wants(Part::Users);
-        let notes = schema::bring(&mut node.session()?, schema, selection, with_users)?;
-        // A continued run finds what the first one has created.
-        let notes = notes.into_iter().filter(|_| state.steps.brought.is_empty());
-        for note in source.unread().into_iter().chain(notes).collect::<Vec<_>>() {
-            state.add(Step::Noted(note))?;
-        }
-        let skipped = [Part::Cqs, Part::Subscriptions].map(|part| !self.task.wants(part));
-        state.add(Step::Postponed(later::statements(
-            schema, selection, skipped,
-        )))?;
+        let mut state = State::begin(&self.pass.file.state, endpoints)?;
 
-        let work = Work::new(self, &source, &node)?;
-        let is_current = |shard: &Shard| {
-            let mut brought = state.steps.brought.iter();
-            brought.any(|own| own.is_of(shard) && own.is_current(shard))
-        };
-        let missing = work.places(|shard| !is_current(shard));
-        let state = Mutex::new(state);
-        work.each(
-            &missing,
-            &|shard, lost, progress| {
-                let connection = node.clone().with_header(IMPORT.0, IMPORT.1);
-                let target = Target {
-                    connection: &connection,
-                    database: work.database(shard.1),
-                    progress,
-                };
-                send(&source, shard, work.window(shard.1), &target, lost)
-            },
-            &|brought| Ok(state.lock().add(Step::Brought(brought))?),
-        )?;
-        let mut state = state.into_inner();
-        for proof in work.prove_all(&state.steps.brought)? {
-            state.add(Step::Proved(proof))?;
-        }
-        report::show(&state.steps, false);
-        verdict(&state.steps)
+        let mut request = schema::sync_request(task, &selection, &source, &before);
+        request.is_forced = self.force;
+        let synced: SyncResponse = api.call("sync", &request)?;
+        let run = synced.run.ok_or("the node has not begun the run")?;
+        let queries = request
+            .databases
+            .iter()
+            .flat_map(|database| database.queries.iter().flatten());
+        state.add(Step::Postponed(queries.cloned().collect()))?;
+
+        let (mut notes, mut problems) = source.remarks();
+        notes.extend(synced.notes);
+        let mut jobs = plan_jobs(&source, &selection, &api.status(None)?, &mut problems);
+        jobs.iter_mut().for_each(|job| job.scope.source = Some(run));
+        let results = self.pass.process(&source, &jobs, Some(run))?;
+        let is_whole = problems.is_empty();
+        problems.extend(synced.problems);
+        let steps = report::steps(&jobs, &results, notes, problems.clone());
+        steps.into_iter().try_for_each(|step| state.add(step))?;
+
+        let failed = jobs.iter().zip(&results);
+        let failed =
+            failed.filter(|(_, result)| result.losses.is_serious() || result.findings.has_faults());
+        let failed: Vec<&String> = failed.map(|(job, _)| &job.scope.database).collect();
+        let names = request
+            .databases
+            .into_iter()
+            .map(|database| database.name)
+            .chain(request.removed_databases);
+        let databases = names
+            .filter(|name| is_whole && !failed.contains(&name))
+            .collect();
+        api.call::<()>("complete", &CompleteRequest { run, databases })?;
+        report::show(&state.report, false);
+        report::verdict(&state.report, true)
     }
+}
 
-    /// Reads everything again and compares both sides, without writing to the node.
-    ///
+impl Verify {
     /// # Errors
-    /// When a part is missing or different.
-    pub fn verify(&self) -> Result<(), Failed> {
-        let source = self.task.open()?;
-        let node = self.task.node();
-        let work = Work::new(self, &source, &node)?;
-        let brought = Mutex::new(Vec::new());
-        work.each(
-            &work.places(|_| true),
-            &|shard, lost, progress| {
-                read(&source, shard, work.window(shard.1), lost, &mut |table| {
-                    progress
-                        .lock()
-                        .add_values((table.rows() * table.fields.len()) as u64);
-                    Ok(())
-                })
-            },
-            &|own| {
-                brought.lock().push(own);
-                Ok(())
-            },
-        )?;
-        let brought = brought.into_inner();
-        let steps = Steps {
-            proofs: work.prove_all(&brought)?,
-            brought,
-            ..Steps::default()
-        };
-        report::show(&steps, false);
-        verdict(&steps)
+    /// When a part of the source is missing or different.
+    pub fn run(&self) -> Result<(), Failed> {
+        let task = &self.pass.task;
+        if self.pass.dry_run {
+            return Plan { task: task.clone() }.show();
+        }
+        let source = task.source.open()?;
+        let status = NodeApi::new(&task.target.connection())?.status(source.as_of_ns())?;
+        let selection = task.selection.resolve(source.schema(), &status)?;
+        check_time_range(&source, &selection)?;
+        let (mut notes, mut problems) = source.remarks();
+        let jobs = plan_jobs(&source, &selection, &status, &mut problems);
+        if jobs.is_empty() && problems.is_empty() {
+            return Err("the source has no database to compare".into());
+        }
+        let results = self.pass.process(&source, &jobs, None)?;
+        let is_missing =
+            |result: &JobResult| result.findings.totals.contains_key(&Outcome::Missing);
+        if status.closed_ns.is_some() && results.iter().any(is_missing) {
+            notes.push(
+                "the migration has ended, so values that clients have deleted may count as missing"
+                    .to_string(),
+            );
+        }
+        let mut report = Report::default();
+        report::steps(&jobs, &results, notes, problems)
+            .into_iter()
+            .for_each(|step| report.add(step));
+        report::show(&report, false);
+        report::verdict(&report, self.allow_client_changes)
     }
 }
 
@@ -137,176 +156,140 @@ pub fn now() -> i64 {
     Utc::now().timestamp_nanos_opt().unwrap_or(i64::MAX)
 }
 
-fn verdict(steps: &Steps) -> Result<(), Failed> {
-    let mut differences = steps.proofs.iter().flat_map(|proof| &proof.differences);
-    if differences.any(|difference| !difference.is_more()) {
-        let told = "both sides hold different points: see above".to_string();
-        return Err(ConnectionError::Different(told).into());
+fn check_time_range(source: &Source, selection: &Selection) -> Result<(), Failed> {
+    let (first, last) = selection.times();
+    let is_selected = |shard: &Shard| {
+        selection.target(&shard.database).is_some()
+            && selection.wants_policy(&shard.policy)
+            && (shard.start <= last && shard.end > first)
+    };
+    if selection.has_time_range() && !source.shards().iter().any(is_selected) {
+        return Err("no selected shard has points between --start and --end".into());
     }
-    let lost = steps.brought.iter().any(|own| own.lost.is_loss());
-    match lost {
-        true => Err(Partly("some points could not be brought: see above".to_string()).into()),
-        false => Ok(()),
-    }
+    Ok(())
 }
 
-/// The common part of `run` and `verify`.
-struct Work<'a> {
-    run: &'a Run,
-    source: &'a Source,
-    node: &'a Connection,
-    shards: Vec<Shard>,
-    durations: Durations,
-}
-
-/// Reads a shard with its place, and returns what the node must hold of it.
-type Reading<'a> =
-    dyn Fn((usize, &Shard), &mut Lost, &Mutex<Progress>) -> Result<Claim, Failed> + Sync + 'a;
-
-impl<'a> Work<'a> {
-    fn new(run: &'a Run, source: &'a Source, node: &'a Connection) -> Result<Self, Failed> {
-        let selection = &run.task.selection;
-        Ok(Self {
-            run,
-            source,
-            node,
-            shards: source.shards(),
-            durations: schema::durations(&mut node.session()?, source.schema(), selection)?,
-        })
-    }
-
-    /// The name of a shard's database here.
-    fn database<'b>(&'b self, shard: &'b Shard) -> &'b str {
-        let selection = &self.run.task.selection;
-        selection.target(&shard.database).unwrap_or_default()
-    }
-
-    /// The selected shards, the newest first.
-    fn places(&self, is_wanted: impl Fn(&Shard) -> bool) -> Vec<usize> {
-        let selection = &self.run.task.selection;
-        let (first, last) = selection.times();
-        let is_selected = |shard: &Shard| {
-            selection.target(&shard.database).is_some()
-                && selection.wants_policy(&shard.policy)
-                && (shard.start <= last && shard.end > first)
+/// The ranges of all selected policies, the newest first. Policies that InfluxDB no longer has get an empty one.
+fn plan_jobs(
+    source: &Source,
+    selection: &Selection,
+    status: &Status,
+    problems: &mut Vec<String>,
+) -> Vec<Job> {
+    // By the names in InfluxDB, each with its duration there.
+    let mut policies: BTreeMap<(&str, &str), Option<i64>> = BTreeMap::new();
+    for database in status.databases.values() {
+        let Some(source_name) = database.source_name.as_deref() else {
+            continue;
         };
-        let mut places: Vec<usize> = (0..self.shards.len())
-            .filter(|place| is_selected(&self.shards[*place]) && is_wanted(&self.shards[*place]))
-            .collect();
-        places.sort_by_key(|place| std::cmp::Reverse(self.shards[*place].end));
-        places
+        policies.extend(
+            database
+                .policies
+                .keys()
+                .map(|policy| ((source_name, policy.as_str()), None)),
+        );
     }
-
-    fn window(&self, shard: &Shard) -> Window {
-        let (first, last) = self.run.task.selection.times();
-        let key = (self.database(shard).to_string(), shard.policy.clone());
-        let kept_since = match self.durations.get(&key) {
-            None | Some(0) => TIME_MIN,
-            Some(duration) => now().saturating_sub(*duration),
+    for database in &source.schema().databases {
+        let durations = database.policies.iter();
+        policies.extend(
+            durations.map(|policy| ((&*database.name, &*policy.name), Some(policy.duration))),
+        );
+    }
+    let mut shards: BTreeMap<(String, String), Vec<Shard>> = BTreeMap::new();
+    for shard in source.shards() {
+        shards
+            .entry((shard.database.clone(), shard.policy.clone()))
+            .or_default()
+            .push(shard);
+    }
+    let (mut jobs, unknown) = (Vec::new(), DatabaseStatus::default());
+    for ((source_database, policy), duration_ns) in policies {
+        let Some(name) = selection
+            .target(source_database)
+            .filter(|_| selection.wants_policy(policy))
+        else {
+            continue;
         };
-        Window {
-            first,
-            last,
-            kept_since,
+        let database = status.databases.get(name).unwrap_or(&unknown);
+        let is_dropped =
+            database.is_dropped_by_client || database.policies_dropped_by_clients.contains(policy);
+        if duration_ns.is_none()
+            && (is_dropped || database.source_name.as_deref() != Some(source_database))
+        {
+            continue;
         }
+        let is_complete = duration_ns.is_none() || source.is_complete(source_database, policy);
+        if !is_complete {
+            problems.push(format!(
+                "the backup may not hold all of {source_database}.{policy}: use a full one, or select what it holds with \
+                 --db and --rp"
+            ));
+        }
+        let shards = shards
+            .remove(&(source_database.to_string(), policy.to_string()))
+            .unwrap_or_default();
+        jobs.extend(
+            ranges::divide(shards, is_complete, selection.times())
+                .into_iter()
+                .map(|range| Job {
+                    source_database: source_database.to_string(),
+                    scope: Scope {
+                        database: name.to_string(),
+                        policy: policy.to_string(),
+                        time: range.time,
+                        source: database.source_version,
+                    },
+                    range,
+                    is_complete,
+                    source_duration_ns: duration_ns.unwrap_or(0),
+                    target: match database.policies.get(policy) {
+                        _ if is_dropped => JobTarget::Absent(Outcome::DeletedByClient),
+                        Some(policy) => JobTarget::Policy(*policy),
+                        None => JobTarget::Absent(Outcome::Missing),
+                    },
+                }),
+        );
     }
+    jobs.sort_by_key(|job| std::cmp::Reverse(job.range.time.1));
+    jobs
+}
 
-    /// Reads shards side by side. One that cannot be opened is lost, and the others follow.
-    fn each(
+impl Pass {
+    /// Processes jobs side by side, and returns their results in the same order.
+    fn process(
         &self,
-        places: &[usize],
-        reading: &Reading<'_>,
-        done: &(dyn Fn(Brought) -> Result<(), Failed> + Sync),
-    ) -> Result<(), Failed> {
-        let of_processors = || match self.source {
+        source: &Source,
+        jobs: &[Job],
+        run: Option<Version>,
+    ) -> Result<Vec<JobResult>, Failed> {
+        let workers = self.workers.unwrap_or_else(|| match source {
             Source::Server(_) => 1,
             Source::Files(_) => thread::available_parallelism().map_or(1, usize::from),
-        };
-        let workers = self.run.workers.unwrap_or_else(of_processors).max(1);
-        let bytes: u64 = places.iter().map(|place| self.shards[*place].bytes).sum();
+        });
+        let bytes: u64 = jobs.iter().map(Job::bytes).sum();
         let progress = Mutex::new(Progress::new(Some(bytes).filter(|bytes| *bytes > 0)));
-        let queue = Mutex::new(places.iter());
-        let failed = Mutex::new(None);
+        let (queue, failure) = (Mutex::new(jobs.iter().enumerate()), Mutex::new(None));
+        let results = Mutex::new(vec![JobResult::default(); jobs.len()]);
+        let work = || {
+            let mut worker = Worker::new(source, &self.task.target.connection(), &progress, run)?;
+            while failure.lock().is_none() {
+                let Some((index, job)) = queue.lock().next() else {
+                    break;
+                };
+                let result = worker.process(job)?;
+                results.lock()[index] = result;
+            }
+            Ok::<_, Failed>(())
+        };
         thread::scope(|scope| {
-            for _ in 0..workers {
+            for _ in 0..workers.max(1) {
                 scope.spawn(|| {
-                    while failed.lock().is_none() {
-                        let Some(place) = queue.lock().next() else {
-                            return;
-                        };
-                        let brought = self.read_one(*place, reading, &progress);
-                        if let Err(error) = brought.and_then(done) {
-                            failed.lock().get_or_insert(error);
-                        }
+                    if let Err(error) = work() {
+                        failure.lock().get_or_insert(error);
                     }
                 });
             }
         });
-        failed.into_inner().map_or(Ok(()), Err)
-    }
-
-    fn read_one(
-        &self,
-        place: usize,
-        reading: &Reading<'_>,
-        progress: &Mutex<Progress>,
-    ) -> Result<Brought, Failed> {
-        let shard = &self.shards[place];
-        let (at, began, mut lost) = (now(), Instant::now(), Lost::default());
-        let (claim, bytes) = match reading((place, shard), &mut lost, progress) {
-            Ok(claim) => (claim, shard.bytes),
-            Err(error) if error.is::<influxdb_files::Error>() => {
-                lost.add(Loss {
-                    count: 1,
-                    reason: error.to_string(),
-                    place: format!("shard {} of {}", shard.id, shard.database),
-                });
-                // The next run tries again.
-                (Claim::default(), 0)
-            }
-            Err(error) => return Err(error),
-        };
-        progress.lock().add(shard.bytes);
-        Ok(Brought {
-            database: shard.database.clone(),
-            policy: shard.policy.clone(),
-            shard: shard.id,
-            bytes,
-            at,
-            seconds: began.elapsed().as_secs_f64(),
-            claim,
-            lost,
-        })
-    }
-
-    /// Compares the selected shards, by retention policy.
-    fn prove_all(&self, brought: &[Brought]) -> Result<Vec<Proof>, Failed> {
-        let mut policies: BTreeMap<_, Vec<&Brought>> = BTreeMap::new();
-        for place in self.places(|_| true) {
-            let shard = &self.shards[place];
-            let own = brought.iter().filter(|own| own.is_of(shard));
-            let key = (&shard.database, &shard.policy);
-            policies.entry(key).or_default().extend(own);
-        }
-        let mut session = self.node.session()?;
-        let mut proofs = Vec::new();
-        for own in policies.into_values() {
-            let mut shards = self.shards.iter();
-            let Some(shard) = shards.find(|shard| own.iter().any(|own| own.is_of(shard))) else {
-                continue;
-            };
-            let mut here = Here {
-                session: &mut session,
-                database: self.database(shard),
-                policy: &shard.policy,
-            };
-            let there = There {
-                source: self.source,
-                shards: &self.shards,
-                window: self.window(shard),
-            };
-            proofs.push(prove(&mut here, &there, &own)?);
-        }
-        Ok(proofs)
+        failure.into_inner().map_or(Ok(results.into_inner()), Err)
     }
 }

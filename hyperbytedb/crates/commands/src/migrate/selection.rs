@@ -1,33 +1,45 @@
-//! The part of a history that is brought along, and the names that it gets.
+//! The part of an InfluxDB that is migrated, and the names that it gets.
+
+use std::collections::BTreeMap;
 
 use chrono::{DateTime, Utc};
 use clap::Args;
+use influxdb_files::Schema;
 use influxql::{TIME_MAX, TIME_MIN};
+use node::migration::protocol::Status;
+
+use super::super::output::Failed;
+use super::PROBE_DATABASE;
 
 /// The database in which an InfluxDB keeps its own metrics.
 const INTERNAL: &str = "_internal";
 
 #[derive(Debug, Clone, Args)]
 pub struct Selection {
-    /// Database to bring, repeatable; `OLD:NEW` gives it another name (default: all but `_internal`)
+    /// Database to migrate, repeatable; `OLD:NEW` gives it another name (default: all but `_internal`)
     #[arg(long = "db", alias = "database", value_name = "NAME[:NEW]")]
     databases: Vec<String>,
-    /// Bring only this retention policy
-    #[arg(long = "rp", alias = "retention")]
-    policy: Option<String>,
+    /// Migrate only this retention policy
+    #[arg(long = "rp", aliases = ["retention", "retention-policy"])]
+    pub policy: Option<String>,
     /// Start time of the points, inclusive, in RFC 3339 format
     #[arg(long)]
     start: Option<DateTime<Utc>>,
     /// End time of the points, inclusive, in RFC 3339 format
     #[arg(long)]
     end: Option<DateTime<Utc>>,
+    /// The names that earlier runs have given to databases.
+    #[arg(skip)]
+    earlier_names: BTreeMap<String, String>,
 }
 
 impl Selection {
     /// The name that a database gets; `None` if it is not selected.
     pub fn target<'a>(&'a self, database: &'a str) -> Option<&'a str> {
         if self.databases.is_empty() {
-            return (database != INTERNAL).then_some(database);
+            let earlier = self.earlier_names.get(database).map(String::as_str);
+            let name = earlier.or((database != INTERNAL).then_some(database));
+            return name.filter(|_| database != PROBE_DATABASE);
         }
         if self.databases.iter().any(|own| own == database) {
             return Some(database);
@@ -36,8 +48,77 @@ impl Selection {
         renamed.find_map(|(old, new)| (old == database && !new.is_empty()).then_some(new))
     }
 
+    /// The selection with the names of the node's migration, checked against the source.
+    ///
+    /// # Errors
+    /// When it matches nothing.
+    pub fn resolve(&self, schema: &Schema, status: &Status) -> Result<Self, Failed> {
+        let earlier = status.databases.iter();
+        let earlier = earlier
+            .filter_map(|(name, database)| Some((database.source_name.clone()?, name.clone())));
+        let selection = Self {
+            earlier_names: earlier.collect(),
+            ..self.clone()
+        };
+        let names: Vec<&str> = schema
+            .databases
+            .iter()
+            .map(|database| database.name.as_str())
+            .collect();
+        // A database that InfluxDB has dropped can still be named, to drop it here.
+        let copied = selection.earlier_names.keys().filter(|_| status.is_open());
+        let known: Vec<&str> = names
+            .iter()
+            .copied()
+            .chain(copied.map(String::as_str))
+            .collect();
+        if let Some(unknown) = self.unknown(&known).first() {
+            return Err(format!(
+                "InfluxDB has no database {unknown}; it has: {}",
+                names.join(", ")
+            )
+            .into());
+        }
+        let mut targets: Vec<&str> = names
+            .iter()
+            .filter_map(|name| selection.target(name))
+            .collect();
+        targets.sort_unstable();
+        if let Some(pair) = targets.windows(2).find(|pair| pair[0] == pair[1]) {
+            return Err(format!(
+                "two databases would get the name {}: choose another with --db OLD:NEW",
+                pair[0]
+            )
+            .into());
+        }
+        let selected = schema
+            .databases
+            .iter()
+            .filter(|database| selection.target(&database.name).is_some());
+        let mut policies = selected.flat_map(|database| &database.policies);
+        if let Some(policy) = self
+            .policy
+            .as_ref()
+            .filter(|name| !policies.any(|policy| policy.name == **name))
+        {
+            return Err(format!(
+                "no selected database of InfluxDB has a retention policy {policy}: check --rp"
+            )
+            .into());
+        }
+        if self.times().0 > self.times().1 {
+            return Err("--start is after --end".into());
+        }
+        Ok(selection)
+    }
+
+    /// Returns true if only some times are selected.
+    pub fn has_time_range(&self) -> bool {
+        self.start.is_some() || self.end.is_some()
+    }
+
     /// Names that were given and that no database has.
-    pub fn unknown<'a>(&'a self, databases: &[&str]) -> Vec<&'a str> {
+    fn unknown<'a>(&'a self, databases: &[&str]) -> Vec<&'a str> {
         let is_known = |given: &&str| {
             let old = given.split_once(':').map_or(*given, |(old, _)| old);
             databases.contains(given) || databases.contains(&old)
@@ -53,8 +134,14 @@ impl Selection {
     /// The first and the last time, in nanoseconds since 1970.
     pub fn times(&self) -> (i64, i64) {
         let nanoseconds = |time: Option<DateTime<Utc>>, otherwise: i64| {
-            time.and_then(|time| time.timestamp_nanos_opt())
-                .unwrap_or(otherwise)
+            time.map_or(otherwise, |time| {
+                let beyond = if time.timestamp() < 0 {
+                    TIME_MIN
+                } else {
+                    TIME_MAX
+                };
+                time.timestamp_nanos_opt().unwrap_or(beyond)
+            })
         };
         (
             nanoseconds(self.start, TIME_MIN),
@@ -72,6 +159,7 @@ impl Selection {
             policy: None,
             start: None,
             end: None,
+            earlier_names: BTreeMap::new(),
         }
     }
 }

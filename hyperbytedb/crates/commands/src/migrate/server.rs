@@ -4,15 +4,19 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use chrono::DateTime;
-use influxdb_files::{ContinuousQuery, Database, RetentionPolicy, Schema, Subscription, User};
+use influxdb_files::{
+    ContinuousQuery, Database, Privilege, RetentionPolicy, Schema, Subscription, User,
+};
 use influxql::{TIME_MAX, TIME_MIN, parse_duration, quote_ident};
 use points::Table;
+use serde_json::Value;
 
 use super::super::connection::{Connection, ConnectionError, Session, encode_parameter};
 use super::super::output::Failed;
-use super::super::rows::{Row, rows};
+use super::super::rows::{Row, rows_of};
 use super::chunks::read_chunks;
-use super::source::{Loss, Shard};
+use super::losses::Loss;
+use super::source::Shard;
 
 /// The server may read a whole shard before it answers.
 const LIMIT: Duration = Duration::from_secs(3600);
@@ -37,8 +41,13 @@ impl Server {
         Ok(Self {
             connection: connection.clone(),
             schema,
-            shards: shards.iter().map(shard_of).collect(),
+            shards: shards.iter().enumerate().map(shard_of).collect(),
         })
+    }
+
+    /// The URL, without credentials.
+    pub fn name(&self) -> String {
+        self.connection.name()
     }
 
     /// Reads the points of a shard, measurement by measurement.
@@ -47,10 +56,10 @@ impl Server {
     /// When the server stops answering, or refuses a query; and the errors of `take`.
     pub fn read(
         &self,
-        place: usize,
+        index: usize,
         take: &mut dyn FnMut(Result<Table, Loss>) -> Result<(), Failed>,
     ) -> Result<(), Failed> {
-        let shard = &self.shards[place];
+        let shard = &self.shards[index];
         let mut session = self.connection.session()?;
         // Only MessagePack tells whole floats from integers.
         let columns = self.connection.clone();
@@ -65,8 +74,7 @@ impl Server {
                 quote_ident(&shard.policy),
                 quote_ident(measurement.text("name"))
             );
-            let unsigned =
-                unsigned_fields(&mut session, &shard.database, measurement.text("name"))?;
+            let unsigned = unsigned_fields(&mut session, shard, measurement.text("name"))?;
             let statement = format!(
                 "SELECT *::field FROM {name} WHERE time >= {} AND time <= {} GROUP BY *",
                 shard.start.max(TIME_MIN),
@@ -86,15 +94,67 @@ impl Server {
     }
 }
 
+/// The rows of a statement. InfluxDB cuts a response off at `max-row-limit`, unless it is chunked.
+fn rows(session: &mut Session, statement: &str) -> Result<Vec<Row>, ConnectionError> {
+    let response = session.query(
+        format!("chunked=true&q={}", encode_parameter(statement)),
+        LIMIT,
+    )?;
+    let fail = |error: &dyn std::fmt::Display| {
+        ConnectionError::Refused(format!("InfluxDB: {statement}: {error}"))
+    };
+    let (mut rows, mut is_complete) = (Vec::new(), false);
+    for chunk in serde_json::Deserializer::from_slice(&response).into_iter::<Value>() {
+        let chunk = chunk.map_err(|error| fail(&error))?;
+        let result = &chunk["results"][0];
+        if let Some(error) = chunk["error"].as_str().or(result["error"].as_str()) {
+            return Err(fail(&error));
+        }
+        rows.extend(
+            result["series"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .flat_map(rows_of),
+        );
+        is_complete = result["partial"] != true;
+    }
+    if !is_complete {
+        return Err(fail(&"the response is incomplete"));
+    }
+    Ok(rows)
+}
+
+fn read_user(session: &mut Session, user: &Row) -> Result<User, ConnectionError> {
+    let name = user.text("user");
+    let grants = rows(session, &format!("SHOW GRANTS FOR {}", quote_ident(name)))?;
+    let privileges = grants.iter().map(|grant| {
+        let privilege = match grant.text("privilege") {
+            "READ" => Privilege::Read,
+            "WRITE" => Privilege::Write,
+            "ALL PRIVILEGES" => Privilege::All,
+            _ => Privilege::None,
+        };
+        (grant.text("database").to_string(), privilege)
+    });
+    Ok(User {
+        name: name.to_string(),
+        hash: String::new(),
+        is_admin: user.is_true("admin"),
+        privileges: privileges.collect(),
+    })
+}
+
 /// MessagePack does not tell small unsigned integers from others.
 fn unsigned_fields(
     session: &mut Session,
-    database: &str,
+    shard: &Shard,
     measurement: &str,
 ) -> Result<HashSet<String>, ConnectionError> {
     let show = format!(
-        "SHOW FIELD KEYS ON {} FROM {}",
-        quote_ident(database),
+        "SHOW FIELD KEYS ON {} FROM {}.{}",
+        quote_ident(&shard.database),
+        quote_ident(&shard.policy),
         quote_ident(measurement)
     );
     let fields = rows(session, &show)?;
@@ -105,12 +165,13 @@ fn unsigned_fields(
     Ok(&of_type("unsigned") - &of_type("integer"))
 }
 
-fn shard_of(row: &Row) -> Shard {
+fn shard_of((index, row): (usize, &Row)) -> Shard {
     let time = |column| {
         let time = DateTime::parse_from_rfc3339(row.text(column)).ok();
         time.and_then(|time| time.timestamp_nanos_opt())
     };
     Shard {
+        index,
         database: row.text("database").to_string(),
         policy: row.text("retention_policy").to_string(),
         id: row.number("id"),
@@ -148,15 +209,10 @@ fn read_schema(session: &mut Session) -> Result<Schema, ConnectionError> {
         });
     }
     let users = rows(session, "SHOW USERS")?;
-    let users = users.iter().map(|user| User {
-        name: user.text("user").to_string(),
-        hash: String::new(),
-        is_admin: user.is_true("admin"),
-        privileges: Vec::new(),
-    });
+    let users = users.iter().map(|user| read_user(session, user));
     Ok(Schema {
         databases,
-        users: users.collect(),
+        users: users.collect::<Result<_, _>>()?,
         ..Schema::default()
     })
 }

@@ -1,171 +1,373 @@
-//! `hyperbytedb shadow`: an old InfluxDB copies its new points to a node, out of the way of its clients.
+//! `hyperbytedb shadow`: InfluxDB copies its new writes to a node, by subscriptions that its clients do not notice.
+
+use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
-use influxdb_files::{Database, RetentionPolicy};
+use influxdb_files::{Database, RetentionPolicy, Schema};
 use influxql::ast::{CreateSubscription, Statement};
+use node::http_client::redact_urls_in;
+use node::migration::COPY_USER;
+use node::migration::protocol::{
+    CopyUserRequest, SourceDatabase, Status, SyncRequest, SyncResponse,
+};
 use url::Url;
 
-use super::super::connection::{Connection, Session};
-use super::super::output::{Failed, count, print};
+use super::super::connection::{ConnectionError, Session};
+use super::super::delivery::deliver;
+use super::super::output::{Failed, Partly, count, print, warn};
 use super::super::rows::{Row, rows};
+use super::node_api::NodeApi;
 use super::selection::Selection;
-use super::source::{Old, Source};
-use super::{SUBSCRIPTION, schema};
+use super::source::Source;
+use super::{PROBE_DATABASE, SUBSCRIPTION, Task, schema};
 
-/// Let a running InfluxDB copy its new points to this node
+/// How long the test point may take.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
+const PROBE_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Have a running InfluxDB copy its new writes to this node
 #[derive(Debug, Clone, Args)]
 pub struct Shadow {
     #[command(subcommand)]
-    what: What,
+    command: Command,
 }
 
 #[derive(Debug, Clone, Subcommand)]
-enum What {
-    /// Create databases and retention policies here, and a subscription for each of them on the old server.
+enum Command {
+    /// Create InfluxDB's databases here, subscribe this node to their writes, and test that a point arrives.
     ///
-    /// InfluxDB drops points when it is too busy to copy them: `hyperbytedb migrate verify` shows whether all are here.
-    Subscribe(Pair),
-    /// Remove the subscriptions from the old server
-    Unsubscribe(Pair),
-    /// Show what the old server has copied and dropped since its start
-    Status(Pair),
+    /// InfluxDB logs in as a new user that can only send these copies. It drops copies when it is busy; the next
+    /// `hyperbytedb migrate run` adds them.
+    Subscribe(Subscribe),
+    /// Remove the subscriptions from InfluxDB
+    Unsubscribe(Task),
+    /// Show what InfluxDB has copied and dropped since its start. The exit status is 3 if nothing has arrived
+    Status(Task),
 }
 
 #[derive(Debug, Clone, Args)]
-struct Pair {
+struct Subscribe {
     #[command(flatten)]
-    old: Old,
-    /// URL of the node as the old server reaches it, with a user and password if it asks for them (default: --url)
+    task: Task,
+    /// URL at which InfluxDB reaches the node (default: --to)
     #[arg(long)]
-    to: Option<Url>,
-    #[command(flatten)]
-    selection: Selection,
-    #[command(flatten)]
-    connection: Connection,
+    destination: Option<Url>,
+    /// Continue although the migration was finished, or seems to be from another server
+    #[arg(long)]
+    force: bool,
 }
 
 impl Shadow {
     /// Runs the command.
     ///
     /// # Errors
-    /// When one of the servers does not answer, or refuses.
+    /// When one of the servers does not respond, or rejects a request.
     pub fn run(&self) -> Result<(), Failed> {
-        match &self.what {
-            What::Subscribe(pair) => pair.subscribe(),
-            What::Unsubscribe(pair) => pair.unsubscribe(),
-            What::Status(pair) => pair.show(),
-        }
+        let outcome = match &self.command {
+            Command::Subscribe(subscribe) => subscribe.run(),
+            Command::Unsubscribe(task) => unsubscribe(task),
+            Command::Status(task) => show_status(task),
+        };
+        // Errors quote statements, and those contain the password of the subscriptions.
+        outcome.map_err(|error| match error.downcast_ref() {
+            Some(ConnectionError::Refused(message)) => redact_urls_in(message).into(),
+            _ => error,
+        })
     }
 }
 
-impl Pair {
-    fn old(&self) -> Result<(Source, Session), Failed> {
-        let Some(connection) = self.old.connection() else {
-            return Err(
-                "--from names files: new points come from a running server, by its URL".into(),
-            );
-        };
-        let session = connection?.session()?;
-        Ok((self.old.open()?, session))
-    }
+fn connect(task: &Task) -> Result<(Source, Session), Failed> {
+    let Some(connection) = task.source.connection() else {
+        return Err("--from must be the URL of a running InfluxDB".into());
+    };
+    Ok((task.source.open()?, connection?.session()?))
+}
 
-    fn subscribe(&self) -> Result<(), Failed> {
-        let (source, mut old) = self.old()?;
-        let schema = source.schema();
-        if let Some(renamed) = schema.databases.iter().find(|own| {
-            let target = self.selection.target(&own.name);
-            target.is_some_and(|target| target != own.name)
-        }) {
-            let name = &renamed.name;
+impl Subscribe {
+    fn run(&self) -> Result<(), Failed> {
+        let (source, mut influxdb) = connect(&self.task)?;
+        let node = self.task.target.connection();
+        let mut api = NodeApi::new(&node)?;
+        let status = api.status(None)?;
+        let selection = self.task.selection.resolve(source.schema(), &status)?;
+        let mut request = schema::sync_request(&self.task, &selection, &source, &status);
+        if let Some(renamed) = request
+            .databases
+            .iter()
+            .find(|database| database.name != database.source_name)
+        {
+            let name = &renamed.source_name;
             return Err(format!(
-                "{name} must keep its name: InfluxDB copies points to a database of the same name"
+                "{name} must keep its name: InfluxDB copies points to a database of that name"
             )
             .into());
         }
-        let destination = match &self.to {
-            Some(url) => url.clone(),
-            None => self.connection.name().parse()?,
-        };
-        let node = self.connection.clone().at(destination.clone());
-        schema::bring(&mut node.session()?, schema, &self.selection, false)?;
+        (request.is_run, request.is_forced, request.users) = (false, self.force, None);
+        let synced: SyncResponse = api.call("sync", &request)?;
+        synced
+            .notes
+            .iter()
+            .for_each(|note| warn(&format!("note: {note}")));
+
+        // Subscriptions outside of the selection must keep working.
+        let password = existing_password(source.schema())
+            .unwrap_or_else(|| uuid::Uuid::new_v4().simple().to_string());
+        api.call::<()>(
+            "copy-user",
+            &CopyUserRequest {
+                password: password.clone(),
+            },
+        )?;
+        let url = self
+            .destination
+            .clone()
+            .map_or_else(|| node.name().parse(), Ok)?;
+        let destination = destination(&url, &password)?;
+        probe(&mut influxdb, &mut api, &request, &destination)?;
+
         let mut created = 0;
-        for (database, policy) in self.policies(&schema.databases) {
-            if policy
+        for (database, policy) in policies(source.schema(), &selection) {
+            match policy
                 .subscriptions
                 .iter()
-                .any(|own| own.name == SUBSCRIPTION)
+                .find(|subscription| subscription.name == SUBSCRIPTION)
             {
-                continue;
+                Some(existing) if existing.destinations == [destination.as_str()] => continue,
+                Some(_) => drop_subscription(&mut influxdb, &database.name, &policy.name)?,
+                None => {}
             }
-            let create = CreateSubscription {
-                name: SUBSCRIPTION.to_string(),
-                database: database.name.clone(),
-                retention_policy: policy.name.clone(),
-                mode: "ALL".to_string(),
-                destinations: vec![destination.as_str().trim_end_matches('/').to_string()],
-            };
-            rows(&mut old, &Statement::CreateSubscription(create).to_string())?;
+            create_subscription(&mut influxdb, &database.name, &policy.name, &destination)?;
             created += 1;
         }
         print(&format!(
-            "{} created; `hyperbytedb migrate` brings what was written before, and `migrate verify` shows whether all is here\n",
+            "a test point has arrived; {} created. `hyperbytedb migrate run` copies what was written before\n",
             count(created, "subscription")
         ));
         Ok(())
     }
-
-    fn unsubscribe(&self) -> Result<(), Failed> {
-        let (source, mut old) = self.old()?;
-        let mut dropped = 0;
-        for (database, policy) in self.policies(&source.schema().databases) {
-            if policy
-                .subscriptions
-                .iter()
-                .any(|own| own.name == SUBSCRIPTION)
-            {
-                let drop = Statement::DropSubscription {
-                    name: SUBSCRIPTION.to_string(),
-                    database: database.name.clone(),
-                    retention_policy: policy.name.clone(),
-                };
-                rows(&mut old, &drop.to_string())?;
-                dropped += 1;
-            }
-        }
-        print(&format!("{} removed\n", count(dropped, "subscription")));
-        Ok(())
-    }
-
-    fn policies<'a>(
-        &'a self,
-        databases: &'a [Database],
-    ) -> impl Iterator<Item = (&'a Database, &'a RetentionPolicy)> {
-        let selected = databases.iter();
-        let selected = selected.filter(|own| self.selection.target(&own.name).is_some());
-        let policies =
-            selected.flat_map(|own| own.policies.iter().map(move |policy| (own, policy)));
-        policies.filter(|(_, policy)| self.selection.wants_policy(&policy.name))
-    }
-
-    fn show(&self) -> Result<(), Failed> {
-        let (_, mut old) = self.old()?;
-        let statistics = rows(&mut old, "SHOW STATS FOR 'subscriber'")?;
-        print(&copied(&statistics));
-        Ok(())
-    }
 }
 
-/// The counters in the statistics of a server's subscriptions.
-fn copied(statistics: &[Row]) -> String {
-    // One row has the totals, the others those of each destination.
-    let total = |column| {
-        let numbers = statistics.iter().map(|row| row.number(column));
-        numbers.max().unwrap_or_default()
+/// The URL of a subscription. InfluxDB requires the port even if it is the default one, which `Url` leaves out.
+fn destination(url: &Url, password: &str) -> Result<String, Failed> {
+    let (Some(host), Some(port), "http" | "https") =
+        (url.host_str(), url.port_or_known_default(), url.scheme())
+    else {
+        return Err("the destination must begin with http:// or https://".into());
     };
-    format!(
+    Ok(format!(
+        "{}://{COPY_USER}:{password}@{host}:{port}{}",
+        url.scheme(),
+        url.path().trim_end_matches('/')
+    ))
+}
+
+fn existing_password(schema: &Schema) -> Option<String> {
+    let policies = schema
+        .databases
+        .iter()
+        .flat_map(|database| &database.policies);
+    let subscriptions = policies.flat_map(|policy| &policy.subscriptions);
+    let subscriptions = subscriptions.filter(|subscription| subscription.name == SUBSCRIPTION);
+    let urls = subscriptions.flat_map(|subscription| &subscription.destinations);
+    let mut urls = urls
+        .filter_map(|url| Url::parse(url).ok())
+        .filter(|url| url.username() == COPY_USER);
+    urls.find_map(|url| url.password().map(str::to_string))
+}
+
+/// Sends a point through a subscription of a scratch database, which is dropped on both servers afterwards.
+fn probe(
+    influxdb: &mut Session,
+    api: &mut NodeApi,
+    base: &SyncRequest,
+    destination: &str,
+) -> Result<(), Failed> {
+    let mut request = SyncRequest {
+        source_marks: base.source_marks.clone(),
+        is_forced: true,
+        databases: vec![SourceDatabase {
+            name: PROBE_DATABASE.to_string(),
+            source_name: PROBE_DATABASE.to_string(),
+            default_policy: "probe".to_string(),
+            policies: vec![("probe".to_string(), storage::PolicyChange::default())],
+            ..SourceDatabase::default()
+        }],
+        ..SyncRequest::default()
+    };
+    api.call::<SyncResponse>("sync", &request)?;
+    let drop = format!("DROP DATABASE {PROBE_DATABASE}");
+    rows(
+        influxdb,
+        &format!("{drop}; CREATE DATABASE {PROBE_DATABASE} WITH NAME probe"),
+    )?;
+    let outcome = send_test_point(influxdb, &mut api.session, destination);
+    rows(influxdb, &drop)?;
+    (request.databases, request.removed_databases) = (Vec::new(), vec![PROBE_DATABASE.to_string()]);
+    api.call::<SyncResponse>("sync", &request)?;
+    outcome
+}
+
+fn send_test_point(
+    influxdb: &mut Session,
+    node: &mut Session,
+    destination: &str,
+) -> Result<(), Failed> {
+    create_subscription(influxdb, PROBE_DATABASE, "probe", destination)?;
+    let (started, path) = (Instant::now(), format!("/write?db={PROBE_DATABASE}"));
+    // InfluxDB starts a subscription in the background, and does not copy the points before that.
+    while started.elapsed() < PROBE_TIMEOUT {
+        let response = deliver(
+            influxdb,
+            &path,
+            "text/plain",
+            &"probe value=1".into(),
+            &|_| {},
+        )?;
+        if response.status != 204 {
+            return Err(format!("InfluxDB has rejected the test point: {}", response.told).into());
+        }
+        std::thread::sleep(PROBE_INTERVAL);
+        if !rows(
+            node,
+            &format!("SELECT value FROM {PROBE_DATABASE}.probe.probe"),
+        )?
+        .is_empty()
+        {
+            return Ok(());
+        }
+    }
+    Err(format!(
+        "no test point has arrived, so nothing was subscribed. InfluxDB's log has the reason: check that it reaches {} \
+         (otherwise name another URL with --destination), that it trusts the certificate, and that [subscriber] is enabled",
+        redact_urls_in(destination)
+    )
+    .into())
+}
+
+fn create_subscription(
+    influxdb: &mut Session,
+    database: &str,
+    policy: &str,
+    destination: &str,
+) -> Result<(), Failed> {
+    let create = CreateSubscription {
+        name: SUBSCRIPTION.to_string(),
+        database: database.to_string(),
+        retention_policy: policy.to_string(),
+        mode: "ALL".to_string(),
+        destinations: vec![destination.to_string()],
+    };
+    rows(influxdb, &Statement::CreateSubscription(create).to_string())?;
+    Ok(())
+}
+
+fn drop_subscription(influxdb: &mut Session, database: &str, policy: &str) -> Result<(), Failed> {
+    let drop = Statement::DropSubscription {
+        name: SUBSCRIPTION.to_string(),
+        database: database.to_string(),
+        retention_policy: policy.to_string(),
+    };
+    rows(influxdb, &drop.to_string())?;
+    Ok(())
+}
+
+fn policies<'a>(
+    schema: &'a Schema,
+    selection: &'a Selection,
+) -> impl Iterator<Item = (&'a Database, &'a RetentionPolicy)> {
+    let databases = schema
+        .databases
+        .iter()
+        .filter(|database| selection.target(&database.name).is_some());
+    let policies = databases.flat_map(|database| {
+        database
+            .policies
+            .iter()
+            .map(move |policy| (database, policy))
+    });
+    policies.filter(|(_, policy)| selection.wants_policy(&policy.name))
+}
+
+fn is_subscribed(policy: &RetentionPolicy) -> bool {
+    policy
+        .subscriptions
+        .iter()
+        .any(|subscription| subscription.name == SUBSCRIPTION)
+}
+
+fn unsubscribe(task: &Task) -> Result<(), Failed> {
+    let (source, mut influxdb) = connect(task)?;
+    let selection = task
+        .selection
+        .resolve(source.schema(), &Status::default())?;
+    let mut dropped = 0;
+    for (database, policy) in
+        policies(source.schema(), &selection).filter(|(_, policy)| is_subscribed(policy))
+    {
+        drop_subscription(&mut influxdb, &database.name, &policy.name)?;
+        dropped += 1;
+    }
+    print(&format!("{} removed\n", count(dropped, "subscription")));
+    Ok(())
+}
+
+fn show_status(task: &Task) -> Result<(), Failed> {
+    let (source, mut influxdb) = connect(task)?;
+    let selection = task
+        .selection
+        .resolve(source.schema(), &Status::default())?;
+    let statistics = influxdb.query("q=SHOW+STATS".to_string(), PROBE_TIMEOUT)?;
+    let (copied, dropped) = count_copies(&serde_json::from_slice(&statistics)?);
+    print(&format!(
         "{} copied, {} dropped\n",
-        count(total("pointsWritten"), "point"),
-        count(total("writeFailures"), "write")
+        count(copied, "point"),
+        count(dropped, "write")
+    ));
+    let missing =
+        policies(source.schema(), &selection).filter(|(_, policy)| !is_subscribed(policy));
+    let missing: Vec<String> = missing
+        .map(|(database, policy)| format!("{}.{}", database.name, policy.name))
+        .collect();
+    if !missing.is_empty() {
+        return Err(Partly(format!(
+            "not subscribed: {}; run `hyperbytedb shadow subscribe`",
+            missing.join(", ")
+        ))
+        .into());
+    }
+    if copied == 0 {
+        return Err(Partly(
+            "no point has arrived: nobody writes to InfluxDB, or its log has the reason"
+                .to_string(),
+        )
+        .into());
+    }
+    Ok(())
+}
+
+/// The points that our subscriptions have delivered, and the writes that were dropped. InfluxDB counts those that
+/// overflow its queues only for all subscriptions together.
+fn count_copies(statistics: &serde_json::Value) -> (u64, u64) {
+    let (mut copied, mut dropped, mut other_failures, mut all_failures) = (0, 0, 0, 0);
+    for series in statistics["results"][0]["series"]
+        .as_array()
+        .into_iter()
+        .flatten()
+    {
+        let row: Row = super::super::rows::rows_of(series)
+            .next()
+            .unwrap_or_default();
+        match (row.series.as_str(), series["tags"]["name"].as_str()) {
+            ("write", _) => dropped += row.number("subWriteDrop"),
+            ("subscriber", None) => all_failures += row.number("writeFailures"),
+            ("subscriber", Some(SUBSCRIPTION)) => copied += row.number("pointsWritten"),
+            ("subscriber", Some(_)) => other_failures += row.number("writeFailures"),
+            _ => {}
+        }
+    }
+    (
+        copied,
+        dropped + all_failures.saturating_sub(other_failures),
     )
 }
 
@@ -174,26 +376,28 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::rows::rows_of;
 
-    /// As an InfluxDB 1.8 with two subscriptions answers.
     #[test]
-    fn points_count_once_and_not_again_for_their_destination() {
-        let table = |columns: &[&str], values: &[u64]| {
-            let series = json!({ "name": "subscriber", "columns": columns, "values": [values] });
-            rows_of(&series).collect::<Vec<_>>()
-        };
-        let of_destination = ["pointsWritten", "writeFailures"];
-        let statistics = [
-            table(
-                &["createFailures", "pointsWritten", "writeFailures"],
-                &[0, 70, 3],
-            ),
-            table(&of_destination, &[50, 3]),
-            table(&of_destination, &[20, 0]),
-        ];
-        let told = copied(&statistics.into_iter().flatten().collect::<Vec<_>>());
-        assert_eq!(told, "70 points copied, 3 writes dropped\n");
-        assert_eq!(copied(&[]), "0 points copied, 0 writes dropped\n");
+    fn status_counts_our_subscriptions_and_queue_overflows() {
+        let subscriber = |tags, written: u64, failed: u64| json!({"name": "subscriber", "tags": tags, "columns": ["pointsWritten", "writeFailures"], "values": [[written, failed]]});
+        let series = json!([
+            subscriber(json!({}), 70, 5),
+            subscriber(json!({"name": "hyperbytedb"}), 50, 3),
+            subscriber(json!({"name": "kapacitor"}), 20, 2),
+            {"name": "write", "columns": ["subWriteDrop"], "values": [[4]]},
+        ]);
+        assert_eq!(
+            count_copies(&json!({"results": [{"series": series}]})),
+            (50, 7)
+        );
+    }
+
+    #[test]
+    fn destination_has_default_port_and_no_admin_credentials() {
+        let url = "https://admin:secret@new/prefix/".parse().unwrap();
+        assert_eq!(
+            destination(&url, "p").unwrap(),
+            "https://hyperbytedb_migration:p@new:443/prefix"
+        );
     }
 }

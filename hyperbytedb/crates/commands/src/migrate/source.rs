@@ -1,48 +1,68 @@
-//! Where a history comes from: the files of an InfluxDB, a backup, or a running server.
+//! The source of a migration: the files of an InfluxDB, a backup, or a running server.
 
+use std::collections::BTreeSet;
+use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
-use influxdb_files::{Column, Damage, History, Reason, Rows, Schema};
+use influxdb_files::{Column, Damage, History, Pieces, Reason, Rows, Schema};
 use node::http_client::redact_url;
 use points::{FieldColumn, Strings, Table, TagSet, Values};
 
 use super::super::connection::{Connection, ConnectionError};
+use super::super::influx_login::InfluxLogin;
 use super::super::output::Failed;
-use super::claim::NOT_UTF8;
+use super::losses::{Loss, NOT_UTF8};
 use super::server::Server;
 
 /// The optional prefix of a backup's path.
 const BACKUP: &str = "backup:";
+/// How long after a write InfluxDB may still deliver its copy.
+const COPY_DELAY: Duration = Duration::from_secs(300);
+/// The number of shards by which a server is recognised.
+const MARKED_SHARDS: usize = 32;
+const ACCEPT_MISSING: &str = "add --missing-shards-are-empty if you know that it has no points";
 
-/// The old server.
+/// The InfluxDB that is migrated.
 #[derive(Debug, Clone, Args)]
-pub struct Old {
+pub struct SourceOptions {
     /// Data directory of a stopped InfluxDB, directory of a backup, or URL of a running InfluxDB
-    #[arg(long)]
+    #[arg(long, alias = "against")]
     from: String,
-    /// User name on the running InfluxDB
-    #[arg(long, env = "INFLUX_USERNAME", hide_env_values = true)]
-    from_user: Option<String>,
-    /// Password of the user, meant for the environment: other users can see command lines
-    #[arg(long, env = "INFLUX_PASSWORD", hide = true, hide_env_values = true)]
-    from_password: Option<String>,
-    /// PEM file with the CA or the certificate of the running InfluxDB
+    #[command(flatten)]
+    login: InfluxLogin,
+    /// InfluxDB's WAL directory, if it is not beside the data (default: as influxdb.conf says)
     #[arg(long)]
-    from_ca: Option<PathBuf>,
+    wal_dir: Option<PathBuf>,
+    /// InfluxDB's configuration file, to find its directories
+    #[arg(long)]
+    from_config: Option<PathBuf>,
     /// Directory to unpack shards of a backup to, one at a time for each worker (default: the system's)
     #[arg(long)]
     scratch: Option<PathBuf>,
+    /// Treat shards without files as empty. InfluxDB lists shards that it has never written to, and files cannot
+    /// always tell those from lost ones
+    #[arg(long)]
+    missing_shards_are_empty: bool,
 }
 
 pub enum Source {
-    Files(History),
+    Files(Box<Files>),
     Server(Box<Server>),
+}
+
+pub struct Files {
+    history: History,
+    as_of_ns: Option<i64>,
+    missing_shards_are_empty: bool,
 }
 
 /// The points of a retention policy in a range of time.
 #[derive(Debug, Clone)]
 pub struct Shard {
+    /// Its position among the shards of the source.
+    pub index: usize,
     pub database: String,
     pub policy: String,
     pub id: u64,
@@ -53,17 +73,19 @@ pub struct Shard {
     pub bytes: u64,
 }
 
-/// A part of the history that cannot be brought, or not as it was.
-pub struct Loss {
-    /// The number of values, or of damaged parts.
-    pub count: u64,
-    pub reason: String,
-    /// The place of the loss.
-    pub place: String,
+/// A shard that is ready to be read.
+pub enum OpenShard<'a> {
+    Files {
+        pieces: Box<Pieces>,
+        accepts_missing: bool,
+    },
+    Server(&'a Server, usize),
+    Empty,
+    Unreadable(Loss),
 }
 
-impl Old {
-    /// The place of the history, without a password.
+impl SourceOptions {
+    /// The location of the source, without a password.
     pub fn name(&self) -> String {
         match self.connection() {
             Some(Ok(connection)) => connection.name(),
@@ -75,11 +97,7 @@ impl Old {
     /// The connection to a running server; `None` if its files are read.
     pub fn connection(&self) -> Option<Result<Connection, ConnectionError>> {
         let is_url = self.from.starts_with("http://") || self.from.starts_with("https://");
-        let ca = self.from_ca.as_ref().map(|path| path.display().to_string());
-        is_url.then(|| {
-            let connection = Connection::to(&self.from, ca)?;
-            Ok(connection.as_user(self.from_user.clone(), self.from_password.clone()))
-        })
+        is_url.then(|| self.login.connection(&self.from))
     }
 
     /// Reads the schema and finds the shards.
@@ -88,6 +106,12 @@ impl Old {
     /// When nothing of an InfluxDB is there.
     pub fn open(&self) -> Result<Source, Failed> {
         if let Some(connection) = self.connection() {
+            if self.wal_dir.is_some() || self.from_config.is_some() {
+                return Err(
+                    "--wal-dir and --from-config apply to a data directory, but --from is a URL"
+                        .into(),
+                );
+            }
             return Ok(Source::Server(Box::new(Server::open(&connection?)?)));
         }
         let path = Path::new(self.from.strip_prefix(BACKUP).unwrap_or(&self.from));
@@ -100,87 +124,219 @@ impl Old {
             .into());
         }
         let options = influxdb_files::Options {
+            wal_dir: self.wal_dir.clone(),
+            config: self.from_config.clone(),
             scratch: self.scratch.clone(),
-            ..Default::default()
         };
-        let source = influxdb_files::Source::find(path, &options)?;
-        Ok(Source::Files(influxdb_files::open(&source)?))
+        let location = influxdb_files::Source::find(path, &options)?;
+        let history = influxdb_files::open(&location)?;
+        let as_of_ns = match &location {
+            influxdb_files::Source::Directories {
+                meta, data, wal, ..
+            } => directory_time(&[meta, data, wal]),
+            influxdb_files::Source::Backup { .. } => history.taken_at,
+        };
+        Ok(Source::Files(Box::new(Files {
+            history,
+            as_of_ns,
+            missing_shards_are_empty: self.missing_shards_are_empty,
+        })))
     }
+}
+
+/// The time of the state in a server's directories. They may be an old snapshot of a disk, which must not replace the
+/// copies that have arrived since.
+fn directory_time(directories: &[&PathBuf]) -> Option<i64> {
+    let newest = directories
+        .iter()
+        .filter_map(|path| last_modified(path))
+        .max()?;
+    i64::try_from(
+        (newest + COPY_DELAY)
+            .duration_since(UNIX_EPOCH)
+            .ok()?
+            .as_nanos(),
+    )
+    .ok()
+}
+
+fn last_modified(directory: &Path) -> Option<SystemTime> {
+    let entries = fs::read_dir(directory).ok()?.flatten();
+    let times = entries.filter_map(|entry| match entry.metadata().ok()? {
+        metadata if metadata.is_dir() => last_modified(&entry.path()),
+        metadata => metadata.modified().ok(),
+    });
+    times
+        .chain(fs::metadata(directory).and_then(|metadata| metadata.modified()))
+        .max()
 }
 
 impl Source {
     pub fn schema(&self) -> &Schema {
         match self {
-            Self::Files(history) => &history.schema,
+            Self::Files(files) => &files.history.schema,
             Self::Server(server) => &server.schema,
         }
     }
 
-    /// All shards. Their places are the argument of [`Source::read`].
-    pub fn shards(&self) -> Vec<Shard> {
+    /// When InfluxDB had this state, in nanoseconds since 1970; `None` if it has it now.
+    pub fn as_of_ns(&self) -> Option<i64> {
         match self {
-            Self::Files(history) => history
-                .shards
-                .iter()
-                .map(|shard| Shard {
-                    database: shard.database.clone(),
-                    policy: shard.policy.clone(),
-                    id: shard.id,
-                    start: shard.start,
-                    end: shard.end,
-                    bytes: shard.bytes,
-                })
-                .collect(),
-            Self::Server(server) => server.shards.clone(),
+            Self::Files(files) => files.as_of_ns,
+            Self::Server(_) => None,
         }
     }
 
-    /// Files and shards that are not read, with the reasons.
-    pub fn unread(&self) -> Vec<String> {
-        let Self::Files(history) = self else {
-            return Vec::new();
-        };
-        if history.shards.is_empty() {
-            return vec![
-                "there are no points: `influxd backup` without -portable writes those of the database that -database names"
-                    .to_string(),
-            ];
-        }
-        let unread = history.unread.iter();
-        let unread = unread.map(|own| format!("left out: {}: {}", own.path.display(), own.why));
-        unread.collect()
+    /// Returns true for a server's own directories, as opposed to a backup or a URL.
+    pub fn is_directory(&self) -> bool {
+        matches!(self, Self::Files(files) if files.history.taken_at.is_none())
     }
 
-    /// Reads the points of a shard. Each table has rows of one series, in the order of time.
-    ///
-    /// # Errors
-    /// When the shard cannot be opened, and the errors of `take`.
-    pub fn read(
-        &self,
-        place: usize,
-        take: &mut dyn FnMut(Result<Table, Loss>) -> Result<(), Failed>,
-    ) -> Result<(), Failed> {
-        let history = match self {
-            Self::Files(history) => history,
-            Self::Server(server) => return server.read(place, take),
+    /// Facts by which the node recognises the server in a later run.
+    pub fn marks(&self) -> BTreeSet<String> {
+        let mut shards = self.shards();
+        shards.sort_by_key(|shard| std::cmp::Reverse(shard.id));
+        let shards = shards.iter().take(MARKED_SHARDS);
+        let shards =
+            shards.map(|shard| format!("shard:{}/{}/{}", shard.database, shard.id, shard.start));
+        let server = match self {
+            Self::Files(files) => format!("cluster:{}", files.history.schema.cluster_id),
+            Self::Server(server) => format!("url:{}", server.name()),
         };
-        for piece in history.shards[place].read()? {
-            take(piece.map(table_of).map_err(|damage| loss_of(&damage)))?;
+        shards.chain([server]).collect()
+    }
+
+    pub fn shards(&self) -> Vec<Shard> {
+        let files = match self {
+            Self::Files(files) => files,
+            Self::Server(server) => return server.shards.clone(),
+        };
+        let shards = files.history.shards.iter().enumerate();
+        let shards = shards.map(|(index, shard)| Shard {
+            index,
+            database: shard.database.clone(),
+            policy: shard.policy.clone(),
+            id: shard.id,
+            start: shard.start,
+            end: shard.end,
+            bytes: shard.bytes,
+        });
+        shards.collect()
+    }
+
+    /// Returns true if the shards are all that InfluxDB held of a policy, so that other points may be removed.
+    pub fn is_complete(&self, database: &str, policy: &str) -> bool {
+        let Self::Files(files) = self else {
+            return true;
+        };
+        let mut shards = files.history.shards.iter();
+        files.history.is_complete(database, policy)
+            || files.missing_shards_are_empty
+                && shards.any(|shard| shard.database == database && shard.policy == policy)
+    }
+
+    /// What a person should know about the files: first what is harmless, then what holds points that are not read.
+    pub fn remarks(&self) -> (Vec<String>, Vec<String>) {
+        let Self::Files(files) = self else {
+            return Default::default();
+        };
+        let (mut notes, mut problems) = (files.history.warnings.clone(), Vec::new());
+        for unread in &files.history.unread {
+            let list = if unread.is_loss() {
+                &mut problems
+            } else {
+                &mut notes
+            };
+            list.push(format!(
+                "left out: {}: {}",
+                unread.path.display(),
+                unread.why
+            ));
         }
-        Ok(())
+        (notes, problems)
+    }
+
+    pub fn open_shard(&self, shard: &Shard) -> OpenShard<'_> {
+        let files = match self {
+            Self::Files(files) => files,
+            Self::Server(server) => return OpenShard::Server(server, shard.index),
+        };
+        let accepts_missing = files.missing_shards_are_empty;
+        let reason = match files.history.shards[shard.index].read() {
+            Ok(pieces) => {
+                return OpenShard::Files {
+                    pieces: Box::new(pieces),
+                    accepts_missing,
+                };
+            }
+            Err(influxdb_files::Error::ShardMissing { .. }) if accepts_missing => {
+                return OpenShard::Empty;
+            }
+            Err(error @ influxdb_files::Error::ShardMissing { .. }) => {
+                format!("{error}; {ACCEPT_MISSING}")
+            }
+            Err(error) => error.to_string(),
+        };
+        OpenShard::Unreadable(Loss {
+            count: 1,
+            reason,
+            location: format!("shard {} of {}", shard.id, shard.database),
+        })
     }
 }
 
-fn loss_of(damage: &Damage) -> Loss {
+impl OpenShard<'_> {
+    /// Identifies the contents without reading them; `None` if that is not possible.
+    pub fn fingerprint(&self) -> Option<String> {
+        match self {
+            Self::Files { pieces, .. } => Some(pieces.fingerprint()),
+            Self::Empty => Some(String::new()),
+            Self::Server(..) | Self::Unreadable(_) => None,
+        }
+    }
+
+    /// Reads the points. Each table has rows of one series, in the order of time.
+    ///
+    /// # Errors
+    /// When a server stops responding, and the errors of `take`.
+    pub fn read(
+        self,
+        take: &mut dyn FnMut(Result<Table, Loss>) -> Result<(), Failed>,
+    ) -> Result<(), Failed> {
+        match self {
+            Self::Files {
+                pieces,
+                accepts_missing,
+            } => {
+                for piece in *pieces {
+                    match piece {
+                        Err(Damage {
+                            reason: Reason::BaseMissing,
+                            ..
+                        }) if accepts_missing => {}
+                        piece => take(piece.map(table_of).map_err(|damage| damage_loss(&damage)))?,
+                    }
+                }
+                Ok(())
+            }
+            Self::Server(server, index) => server.read(index, take),
+            Self::Empty => Ok(()),
+            Self::Unreadable(loss) => take(Err(loss)),
+        }
+    }
+}
+
+fn damage_loss(damage: &Damage) -> Loss {
     let (count, reason) = match damage.reason {
         Reason::Name => (1, NOT_UTF8.to_string()),
         Reason::Text(strings) => (strings as u64, NOT_UTF8.to_string()),
+        Reason::BaseMissing => (1, format!("{}; {ACCEPT_MISSING}", damage.reason)),
         other => (1, other.to_string()),
     };
     Loss {
         count,
         reason,
-        place: damage.to_string(),
+        location: damage.to_string(),
     }
 }
 

@@ -1,109 +1,142 @@
-//! The state file of a migration: a line of JSON for each step that is done, so that an interrupted one continues.
+//! The state file: the report of the last run as lines of JSON, for `migrate status`. No decision depends on it.
 
-use std::fs::{File, OpenOptions};
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::collections::BTreeMap;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write};
 use std::path::Path;
 
+use node::migration::protocol::Digest;
 use serde::{Deserialize, Serialize};
+use storage::migration::Outcome;
 
 use super::super::output::Failed;
-use super::claim::{Claim, Lost};
-use super::proof::Proof;
-use super::source::Shard;
+use super::losses::Losses;
 
-/// A step that is done.
+/// A line of the file.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Step {
-    Begun(Begun),
-    /// Notes on the schema for the user.
+    Begun(Endpoints),
     Noted(String),
+    /// Something that could not be migrated.
+    Failed(String),
     /// The statements that `finish` executes.
     Postponed(Vec<String>),
-    Brought(Brought),
-    Proved(Proof),
-    /// The time, in nanoseconds since 1970.
+    #[serde(rename = "brought")]
+    Copied(CopiedShard),
+    #[serde(rename = "proved")]
+    Verified(PolicyReport),
+    /// Nanoseconds since 1970.
     Finished(i64),
 }
 
-/// The scope of a migration. It can only be resumed with the same one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Begun {
+pub struct Endpoints {
     pub from: String,
     pub to: String,
+    /// The selected times, in nanoseconds since 1970.
+    pub start: Option<i64>,
+    pub end: Option<i64>,
 }
 
-/// A shard whose points the node has.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Brought {
-    /// The name of the database on the old server.
+pub struct CopiedShard {
+    /// The name in InfluxDB.
     pub database: String,
     pub policy: String,
     pub shard: u64,
     pub bytes: u64,
-    /// When reading it began, in nanoseconds since 1970.
+    /// Nanoseconds since 1970, like the times of the range.
     pub at: i64,
     pub seconds: f64,
+    pub first: i64,
+    pub last: i64,
     #[serde(flatten)]
-    pub claim: Claim,
+    pub digest: Digest,
     #[serde(default)]
-    pub lost: Lost,
+    pub lost: Losses,
 }
 
-impl Brought {
-    pub fn is_of(&self, shard: &Shard) -> bool {
-        (self.shard, &self.policy, &self.database) == (shard.id, &shard.policy, &shard.database)
-    }
-
-    /// Returns true if the shard has probably not changed since.
-    pub fn is_current(&self, shard: &Shard) -> bool {
-        // A running server does not tell sizes, but most writes are about the present.
-        self.bytes == shard.bytes && (shard.bytes > 0 || self.at > shard.end)
-    }
+/// The result of verifying a retention policy.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PolicyReport {
+    /// The name in InfluxDB.
+    pub database: String,
+    pub policy: String,
+    pub shards: usize,
+    /// The shards that an earlier run has verified, and that were not read again.
+    pub unchanged_shards: usize,
+    pub values: u64,
+    pub bytes: u64,
+    /// Whether a part of the source could not be read or stored.
+    pub is_incomplete: bool,
+    /// The number of values that differ.
+    pub totals: BTreeMap<Outcome, u64>,
+    /// Some of them.
+    pub differences: Vec<Difference>,
 }
 
-/// All steps so far.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Difference {
+    pub shard: u64,
+    /// A measurement, or a field of a series.
+    pub what: String,
+    /// `None` in files of earlier versions.
+    pub outcome: Option<Outcome>,
+    /// The differing values that InfluxDB and the node have.
+    pub values_there: u64,
+    pub values_here: u64,
+}
+
 #[derive(Debug, Default, Serialize)]
-pub struct Steps {
-    pub begun: Option<Begun>,
+pub struct Report {
+    pub begun: Option<Endpoints>,
     pub notes: Vec<String>,
+    pub problems: Vec<String>,
     pub postponed: Vec<String>,
-    pub brought: Vec<Brought>,
-    pub proofs: Vec<Proof>,
-    /// When `finish` succeeded.
+    #[serde(rename = "brought")]
+    pub shards: Vec<CopiedShard>,
+    #[serde(rename = "proofs")]
+    pub policies: Vec<PolicyReport>,
     pub finished: Option<i64>,
 }
 
-impl Steps {
-    /// Reads the whole lines of a state file. Returns their length, too: the last line may have been cut off.
-    fn read(text: &str) -> Result<(Self, u64), serde_json::Error> {
-        let (mut steps, mut length) = (Self::default(), 0);
-        let lines = text.split_inclusive('\n');
-        for line in lines.filter(|line| line.ends_with('\n')) {
-            steps.add(serde_json::from_str(line)?);
-            length += line.len() as u64;
+impl Report {
+    /// Reads a state file. A killed run may have left a torn line in it.
+    ///
+    /// # Errors
+    /// When it cannot be read, or is another kind of file.
+    pub fn read(path: &Path) -> Result<Self, Failed> {
+        let text = fs::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
+        let start = br#"{"begun":"#;
+        if !text.starts_with(start) && !start.starts_with(&text) {
+            let path = path.display();
+            return Err(format!(
+                "{path} is not the state of a migration: name another file with --state"
+            )
+            .into());
         }
-        Ok((steps, length))
+        let mut report = Self::default();
+        let steps = text
+            .split(|byte| *byte == b'\n')
+            .filter_map(|line| serde_json::from_slice(line).ok());
+        steps.for_each(|step| report.add(step));
+        Ok(report)
     }
 
-    /// Adds a step, which replaces an earlier one about the same.
-    fn add(&mut self, step: Step) {
+    pub fn add(&mut self, step: Step) {
         match step {
-            Step::Begun(begun) => self.begun = Some(begun),
-            Step::Noted(note) => {
-                self.notes.retain(|own| *own != note);
-                self.notes.push(note);
-            }
+            Step::Begun(endpoints) => self.begun = Some(endpoints),
+            Step::Noted(note) => self.notes.push(note),
+            Step::Failed(problem) => self.problems.push(problem),
             Step::Postponed(statements) => self.postponed = statements,
-            Step::Brought(new) => {
-                let key = |own: &Brought| (own.shard, own.policy.clone(), own.database.clone());
-                self.brought.retain(|own| key(own) != key(&new));
-                self.brought.push(new);
-            }
-            Step::Proved(new) => {
-                let key = |own: &Proof| (own.policy.clone(), own.database.clone());
-                self.proofs.retain(|own| key(own) != key(&new));
-                self.proofs.push(new);
+            Step::Copied(shard) => self.shards.push(shard),
+            Step::Verified(new) => {
+                // Earlier versions appended the results of each run.
+                self.policies
+                    .retain(|old| (&old.database, &old.policy) != (&new.database, &new.policy));
+                self.policies.push(new);
             }
             Step::Finished(at) => self.finished = Some(at),
         }
@@ -112,69 +145,44 @@ impl Steps {
 
 pub struct State {
     file: File,
-    pub steps: Steps,
+    pub report: Report,
 }
 
 impl State {
-    /// Opens or creates the state file of a migration.
+    /// Starts the report of a run, in place of the last one.
     ///
     /// # Errors
-    /// When the file cannot be read or written, or belongs to another migration.
-    pub fn open(path: &Path, begun: &Begun) -> Result<Self, Failed> {
-        let mut state = Self::load(path, true)?;
-        match &state.steps.begun {
-            Some(other) if other != begun => Err(format!(
-                "{} belongs to the migration from {} to {}: name another file with --state",
-                path.display(),
-                other.from,
-                other.to
-            )
-            .into()),
-            Some(_) => Ok(state),
-            None => {
-                state.add(Step::Begun(begun.clone()))?;
-                Ok(state)
-            }
+    /// When the file cannot be written, or is another kind of file.
+    pub fn begin(path: &Path, endpoints: Endpoints) -> Result<Self, Failed> {
+        if path.exists() {
+            Report::read(path)?;
         }
+        let file = File::create(path).map_err(|error| format!("{}: {error}", path.display()))?;
+        let mut state = Self {
+            file,
+            report: Report::default(),
+        };
+        state.add(Step::Begun(endpoints))?;
+        Ok(state)
     }
 
-    /// Opens the state file of a migration that has begun.
+    /// Opens an existing file to add to it.
     ///
     /// # Errors
-    /// When there is none, or it cannot be read.
+    /// As [`State::begin`].
     pub fn resume(path: &Path) -> Result<Self, Failed> {
-        Self::load(path, false)
+        let report = Report::read(path)?;
+        let mut file = OpenOptions::new().append(true).open(path)?;
+        // This ends a torn line.
+        file.write_all(b"\n")?;
+        Ok(Self { file, report })
     }
 
-    fn load(path: &Path, is_created: bool) -> Result<Self, Failed> {
-        let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
-        let mut open = OpenOptions::new();
-        open.read(true).write(true).create(is_created);
-        let mut file = open.open(path).map_err(|error| failed(&error))?;
-        let mut text = String::new();
-        file.read_to_string(&mut text)
-            .map_err(|error| failed(&error))?;
-        let (steps, length) = Steps::read(&text).map_err(|error| {
-            failed(&format!(
-                "it is no state of a migration ({error}); name another file with --state"
-            ))
-        })?;
-        let cut = file.set_len(length);
-        cut.and_then(|()| file.seek(SeekFrom::End(0)))
-            .map_err(|error| failed(&error))?;
-        Ok(Self { file, steps })
-    }
-
-    /// Records a step. It survives a crash.
-    ///
-    /// # Errors
-    /// When the file cannot be written.
     pub fn add(&mut self, step: Step) -> io::Result<()> {
         let mut line = serde_json::to_vec(&step)?;
         line.push(b'\n');
         self.file.write_all(&line)?;
-        self.file.sync_data()?;
-        self.steps.add(step);
+        self.report.add(step);
         Ok(())
     }
 }
@@ -183,26 +191,24 @@ impl State {
 mod tests {
     use super::*;
 
-    fn begun(from: &str) -> Begun {
-        Begun {
-            from: from.to_string(),
-            to: "http://new".to_string(),
-        }
-    }
-
     #[test]
-    fn a_state_goes_on_behind_its_last_whole_line() {
+    fn torn_line_is_skipped_and_foreign_file_is_kept() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("state");
-        let mut state = State::open(&path, &begun("a")).unwrap();
-        state.add(Step::Noted("one".to_string())).unwrap();
-        let mut torn = std::fs::read(&path).unwrap();
-        torn.extend_from_slice(b"{\"noted\":\"tw");
-        std::fs::write(&path, torn).unwrap();
-        let mut state = State::open(&path, &begun("a")).unwrap();
-        state.add(Step::Noted("three".to_string())).unwrap();
-        assert_eq!(State::resume(&path).unwrap().steps.notes, ["one", "three"]);
-        let refused = State::open(&path, &begun("b")).err().unwrap().to_string();
-        assert!(refused.contains("from a to http://new"), "{refused}");
+        fs::write(
+            &path,
+            "{\"begun\":{\"from\":\"a\",\"to\":\"b\"}}\n{\"noted\":\"one\"}\n{\"noted\":\"tw",
+        )
+        .unwrap();
+        State::resume(&path)
+            .unwrap()
+            .add(Step::Noted("three".to_string()))
+            .unwrap();
+        let report = Report::read(&path).unwrap();
+        assert_eq!(report.notes, ["one", "three"]);
+
+        fs::write(&path, "precious").unwrap();
+        assert!(State::begin(&path, report.begun.unwrap()).is_err());
+        assert_eq!(fs::read_to_string(&path).unwrap(), "precious");
     }
 }

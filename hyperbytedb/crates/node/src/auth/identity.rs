@@ -16,6 +16,19 @@ pub struct Person {
     pub created: Version,
 }
 
+impl Person {
+    /// A user that may do nothing, and that is not one of the schema's.
+    #[must_use]
+    pub fn unprivileged(name: &str) -> Self {
+        Self {
+            name: name.to_string(),
+            admin: false,
+            privileges: BTreeMap::new(),
+            created: Version::ZERO,
+        }
+    }
+}
+
 impl From<&User> for Person {
     fn from(user: &User) -> Self {
         Self {

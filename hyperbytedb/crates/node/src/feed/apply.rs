@@ -5,6 +5,7 @@ use proto::v1::{
     ApplyRequest, ApplyResult, LogEntry, MemberList, RemovedMember, SetMembers, SnapshotHeader,
 };
 use proto::{ClusterError, ErrorCode};
+use storage::migration::MigrationStep;
 use storage::{Change, Engine, OrderedContent, OrderedEntry, Refusal, Version};
 use tonic::Status;
 
@@ -152,6 +153,9 @@ fn dropped_name(content: &OrderedContent) -> Option<String> {
             Some(name.clone())
         }
         OrderedContent::Change(Change::RenameDatabase(name)) => Some(name.from.clone()),
+        OrderedContent::Change(Change::Migration(MigrationStep::Apply { change, .. })) => {
+            dropped_name(&OrderedContent::Change(Change::clone(change)))
+        }
         _ => None,
     }
 }

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use proto::v1::{self, ProposeRequest};
 use query::error::QueryError;
+use storage::migration::MigrationStep;
 use storage::{Change, DatabasePin, Engine, MeasurementScope, Schema, Version};
 
 use super::alter_message::encode_pin;
@@ -221,6 +222,12 @@ impl Cluster {
             Change::CreateDatabase { name, .. } | Change::CreatePolicy { name, .. } => {
                 self.was_dropped(name)
             }
+            // Copies may reach any node, and so may writes that a migrated subscription must get.
+            Change::Migration(
+                MigrationStep::Apply { .. }
+                | MigrationStep::Link { .. }
+                | MigrationStep::Close { .. },
+            ) => true,
             _ => false,
         }
     }

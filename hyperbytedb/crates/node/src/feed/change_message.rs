@@ -1,6 +1,7 @@
 //! Schema changes as messages.
 
 use proto::v1::{self, change::Kind};
+use storage::migration::MigrationStep;
 use storage::{
     Change, ContinuousQuery, MeasurementScope, PolicyChange, Privilege, SeriesPredicate,
     Subscription, Version,
@@ -95,11 +96,25 @@ pub(super) fn to_message(change: &Change) -> Result<v1::Change, FeedError> {
             policy,
             name,
         }),
+        Change::Migration(step) => migration_message(&step)?,
     };
     Ok(v1::Change {
         pins: Vec::new(),
         kind: Some(kind),
     })
+}
+
+fn migration_message(step: &MigrationStep) -> Result<Kind, FeedError> {
+    let json = serde_json::to_vec(step);
+    let json =
+        json.map_err(|error| FeedError::Refused(format!("the change cannot be sent: {error}")))?;
+    Ok(Kind::Migration(json.into()))
+}
+
+fn migration_from_json(json: &[u8]) -> Result<Change, String> {
+    let step =
+        serde_json::from_slice(json).map_err(|error| format!("a step of a migration: {error}"))?;
+    Ok(Change::Migration(step))
 }
 
 fn database_message(name: String, policy: Option<(String, PolicyChange)>) -> Kind {
@@ -257,6 +272,7 @@ pub(super) fn of_message(kind: Option<Kind>) -> Result<Change, String> {
                     .policy
                     .map(|policy| (policy.name, policy_of(policy.change))),
             },
+            Kind::Migration(json) => migration_from_json(&json)?,
             Kind::DropDatabase(drop) => Change::DropDatabase { name: drop.name },
             Kind::CreatePolicy(create) => Change::CreatePolicy {
                 database: create.database,

@@ -175,6 +175,7 @@ mod tests {
             users: Vec::new(),
             tombstones: Vec::new(),
             last_runs: Vec::new(),
+            migration: None,
             tables: vec![ManifestTable {
                 name: TableName {
                     database: "d".into(),

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use points::Batch;
 use points::columnar::{self, ColumnarError, ColumnarOptions};
 use points::line_protocol::{DecodeOptions, Decoded, Precision, decode_with_aliases};
-use storage::{Engine, MeasurementNames, OldNames, Origin, WriteReport};
+use storage::{Engine, MeasurementNames, MigratedWrite, OldNames, Origin, WriteReport};
 use tokio::runtime::Handle;
 use tower::Service;
 use tracing::Instrument;
@@ -37,6 +37,8 @@ pub struct WriteRequest {
     pub database: String,
     pub policy: Option<String>,
     pub old_names: OldNames,
+    /// Set for points of the server that is being migrated.
+    pub migrated: Option<MigratedWrite>,
     pub precision: Precision,
     /// The number of nodes that must store the write.
     pub level: Level,
@@ -196,7 +198,8 @@ impl Shared {
             destination.authorize(identity, schema, now_ns)?;
             // A migration means the names that it gives.
             let forwarding = destination.forwarding(schema, now_ns);
-            Ok(forwarding.filter(|_| origin != Origin::Imported))
+            Ok(forwarding
+                .filter(|_| origin != Origin::Imported && destination.options.migrated.is_none()))
         })
     }
 
@@ -212,11 +215,12 @@ impl Shared {
             policy,
             options,
         } = destination;
-        // Only the node that accepted a point delivers it.
+        // Only the node that accepted a point delivers it. For a copy, that was the server that is being migrated.
         let subscribed = match origin {
-            Origin::Local => self
-                .subscriber
-                .subscribed(&database, policy.as_deref(), passed),
+            Origin::Local if options.migrated.is_none() => {
+                self.subscriber
+                    .subscribed(&database, policy.as_deref(), passed)
+            }
             _ => None,
         };
         let stored = self
@@ -268,7 +272,7 @@ impl Shared {
                     precision: request.precision,
                     default_time_ns,
                     max_points: self.points_max,
-                    unsigned: self.unsigned,
+                    unsigned: self.unsigned || request.migrated.is_some(),
                 };
                 return Ok(decode_with_aliases(&request.body, &options, &aliases));
             }
@@ -293,6 +297,7 @@ impl Shared {
         self.statistics.write_bytes.add(request.body.len() as u64);
         let database = std::mem::take(&mut request.database);
         let mut destination = Destination::new(database, request.policy.take(), request.old_names);
+        destination.options.migrated = request.migrated;
         let forwarding = self
             .resolve(&request.identity, &mut destination, request.origin)
             .await?;

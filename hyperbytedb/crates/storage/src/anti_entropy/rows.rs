@@ -17,6 +17,7 @@ use crate::read::series_walk::Portion;
 use crate::rows::Column;
 use crate::series::decode_key;
 use crate::wal::{RowVersions, encode_rows};
+use crate::write::admit::created;
 use crate::write::dropped_fields::remove_empty_rows;
 
 /// Passes the rows of some hours (both ends included) with their versions to `hand_on`, until it returns false. Selects
@@ -28,6 +29,11 @@ pub(crate) fn visit_rows(
     series: &HashSet<u64>,
     hand_on: &mut dyn FnMut(Bytes) -> bool,
 ) -> Result<()> {
+    let created = created(compared.state, &name.database, &name.policy);
+    // After a drop, the policy may belong to a successor of the table.
+    let Some(created) = created.filter(|_| !compared.table.is_dropped()) else {
+        return Ok(());
+    };
     let time = time_of(hours);
     let files = compared.files_within(time);
     compared.verify(&files)?;
@@ -36,7 +42,7 @@ pub(crate) fn visit_rows(
     let mut walk = compared.walk(&files, time, wants)?;
     while let Some(portion) = walk.next_portion()? {
         let (batch, versions) = batch_of(name, portion, &compared.columns);
-        let entry = encode_rows(&name.database, &name.policy, &batch, &versions);
+        let entry = encode_rows((&name.database, &name.policy), created, &batch, &versions);
         if !hand_on(entry.into()) {
             break;
         }
@@ -68,7 +74,11 @@ pub(crate) fn visit_points(
     Ok(())
 }
 
-fn batch_of(name: &TableName, portion: Portion, columns: &[ColumnDef]) -> (Batch, RowVersions) {
+pub(crate) fn batch_of(
+    name: &TableName,
+    portion: Portion,
+    columns: &[ColumnDef],
+) -> (Batch, RowVersions) {
     let Portion { keys, rows } = portion;
     let versions = (0..rows.len()).map(|row| rows.version(row)).collect();
     let of_values = rows.columns.iter();

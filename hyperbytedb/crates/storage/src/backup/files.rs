@@ -75,6 +75,7 @@ impl Manifest {
             users: Vec::new(),
             tombstones: Vec::new(),
             last_runs: Vec::new(),
+            migration: None,
             tables: tables.into_values().collect(),
         };
         Ok((manifest, unreadable))

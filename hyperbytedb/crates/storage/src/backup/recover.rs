@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::{Manifest, restore};
 use crate::catalog::database::{Database, Policy};
 use crate::catalog::file::FileEntry;
+use crate::catalog::migration::Migration;
 use crate::catalog::names::unused_name;
 use crate::catalog::record::{LastRun, TableName, Tombstone, User};
 use crate::catalog::{Catalog, TableRecord, Visit};
@@ -122,6 +123,7 @@ struct Known {
     databases: Vec<Database>,
     users: Vec<User>,
     last_runs: Vec<LastRun>,
+    migration: Option<Migration>,
     tombstones: Vec<(String, Tombstone)>,
     /// Files whose points are also in other files.
     garbage: HashSet<String>,
@@ -159,6 +161,7 @@ impl Known {
             known.databases = catalog.databases()?;
             known.users = catalog.users()?;
             known.last_runs = catalog.last_runs()?;
+            known.migration = catalog.migration()?;
             catalog.visit(&mut known)
         });
         if let Err(error) = read {
@@ -190,6 +193,7 @@ impl Known {
             }
         }
         manifest.users = self.users;
+        manifest.migration = self.migration;
         manifest.last_runs = self.last_runs;
         manifest.tombstones = self.tombstones;
     }

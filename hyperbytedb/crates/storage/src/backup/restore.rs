@@ -105,6 +105,7 @@ pub fn restore_from(
         };
         changes.tombstone(database, &stone);
     }
+    changes.migration(manifest.migration.as_ref());
     for user in &manifest.users {
         changes.user(user);
     }

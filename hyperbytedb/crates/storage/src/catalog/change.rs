@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::database::PolicyChange;
+use crate::catalog::migration::MigrationStep;
 use crate::catalog::record::{
     BackfillProgress, BackfillRange, ContinuousQuery, DeclaredType, MeasurementScope, Privilege,
     SeriesPredicate, Subscription,
@@ -110,6 +111,7 @@ pub enum Change {
         policy: String,
         name: String,
     },
+    Migration(MigrationStep),
 }
 
 impl Change {

@@ -64,6 +64,12 @@ pub fn value_version_column(physical: &str) -> String {
 }
 
 impl FileEntry {
+    /// The lowest and the highest version of its values.
+    #[must_use]
+    pub fn versions(&self) -> (Version, Version) {
+        (self.min_version, self.max_version)
+    }
+
     /// The times in which the file may have rows, both ends included.
     #[must_use]
     pub fn times(&self) -> Vec<(i64, i64)> {

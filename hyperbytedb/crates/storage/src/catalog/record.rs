@@ -121,6 +121,9 @@ impl SeriesPredicate {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tombstone {
     pub version: Version,
+    /// Migrated values below this version stay: they belong to a migration that was opened after the delete.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub floor: Version,
     /// `None`: all retention policies of the database.
     pub policy: Option<String>,
     /// By the names that measurements had at the time of the delete.
@@ -139,7 +142,33 @@ pub struct Tombstone {
     pub log_position: u64,
 }
 
+#[expect(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "serde passes a reference"
+)]
+fn is_zero(version: &Version) -> bool {
+    *version == Version::ZERO
+}
+
 impl Tombstone {
+    /// Returns true if it hides a value with this version, provided that series, time and field match.
+    #[must_use]
+    pub fn hides_version(&self, version: Version) -> bool {
+        if version >= self.version {
+            return false;
+        }
+        if version.is_migrated() {
+            return version >= self.floor;
+        }
+        !self.is_replacement()
+    }
+
+    /// Returns true if a migration made it, to remove what it had copied before.
+    #[must_use]
+    pub fn is_replacement(&self) -> bool {
+        self.floor != Version::ZERO && self.version.is_migrated()
+    }
+
     /// Returns true if it deletes whole tables: every series at every time.
     #[must_use]
     pub fn is_unlimited(&self) -> bool {
@@ -149,7 +178,8 @@ impl Tombstone {
     /// Returns true if it hides all older points of its series: at all times, and with all their fields.
     #[must_use]
     pub fn hides_all_older(&self) -> bool {
-        self.min_time == i64::MIN
+        self.floor == Version::ZERO
+            && self.min_time == i64::MIN
             && self.max_time == i64::MAX
             && self.measurements.fields().is_none()
     }

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::catalog::applied::{Applied, AppliedResult};
 use crate::catalog::database::Database;
+use crate::catalog::migration::Migration;
 use crate::catalog::record::{Tombstone, User};
 
 /// Everything that the agreed order determines: equal on all nodes at the same position.
@@ -18,4 +19,6 @@ pub struct SchemaSnapshot {
     pub tombstones: Vec<(String, Tombstone)>,
     /// By position.
     pub results: Vec<AppliedResult>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migration: Option<Migration>,
 }

@@ -53,6 +53,7 @@ impl Catalog {
         for (seq, (table, old)) in (1..).zip(tombstones) {
             let tombstone = Tombstone {
                 version: old.version,
+                floor: Version::ZERO,
                 policy: Some(table.policy),
                 measurements: MeasurementScope::One(table.measurement),
                 renamed: BTreeMap::new(),

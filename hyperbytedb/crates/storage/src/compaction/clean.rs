@@ -35,7 +35,7 @@ pub(crate) fn next(
     at_once: bool,
 ) -> std::result::Result<Option<Cleaning>, Stopped> {
     let damaged = state.compaction.damaged(state.monotonic.now());
-    let now_ms = u64::try_from(state.clock.now_ns() / 1_000_000).unwrap_or(0);
+    let now_ms = state.clock.now_ms();
     let is_due = |file: &FileHandle, stones: &[Arc<DatabaseTombstone>]| {
         let given = stones.iter().map(|stone| stone.tombstone.version.millis());
         let (Some(first), Some(last)) = (given.clone().min(), given.max()) else {

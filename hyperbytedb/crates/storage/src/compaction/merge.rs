@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use crate::catalog::CatalogTransaction;
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::ColumnDef;
+use crate::clock::Version;
 use crate::compaction::picker::{Cut, Job};
 use crate::compaction::throttle::Throttle;
 use crate::error::{Result, StorageError};
@@ -286,17 +287,18 @@ impl<'a> Outputs<'a> {
 
     fn spec(&self, piece: usize) -> FileSpec {
         let files = &self.inputs.files;
-        let keep_versions = self.state.config.layout.keep_versions;
+        let versions = Version::bounds(files.iter().map(|file| file.versions()));
+        let keep_versions = self.state.config.layout.needs_versions(versions);
         let calls = self.inputs.columns.len();
         let tests: Vec<_> = files.iter().map(|file| file.column_test(calls)).collect();
         let is_in = |definition: &ColumnDef| {
             let stones = &self.inputs.tombstones;
-            let is_dropped = |newest| {
+            let is_dropped = |versions| {
                 let mut stones = stones.iter();
-                stones.any(|stone| stone.drops_field(&definition.name, newest))
+                stones.any(|stone| stone.drops_field(&definition.name, versions))
             };
             files.iter().zip(&tests).any(|(file, has_column)| {
-                has_column(&definition.physical) && !is_dropped(file.max_version)
+                has_column(&definition.physical) && !is_dropped(file.versions())
             })
         };
         let columns = (0..).zip(&self.inputs.columns);
@@ -359,6 +361,8 @@ fn replace(
     changes.position(&state.position_record(positions.flushed));
     state.catalog.commit(changes).map_err(Stopped::Unknown)?;
     let handles = written.iter().map(|file| state.handle_of(file.clone()));
+    let arrived_ms = inputs.files.iter().map(|file| file.arrived_ms()).max();
+    let handles = handles.inspect(|file| file.set_flushed_ms(arrived_ms.unwrap_or(0)));
     let handles = handles.collect();
     table.write().replace_files(&ids, handles);
     if state.faults.breaks(Rule::ReadersKeepFiles) {

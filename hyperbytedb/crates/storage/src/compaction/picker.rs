@@ -7,10 +7,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::catalog::file::FileEntry;
 use crate::clock::Version;
 use crate::compaction::Limits;
-use crate::files::{FAN_OUT, Slot};
+use crate::files::{FAN_OUT, FileHandle, Slot};
 use crate::metrics::COMPACTION_KINDS;
 
 /// The maximum number of files that one compaction reads.
@@ -40,12 +39,14 @@ pub(crate) struct FileInfo {
     pub max_time: i64,
     pub min_version: Version,
     pub max_version: Version,
+    /// When its latest row arrived, in milliseconds since 1970.
+    pub arrived_ms: u64,
     /// The file cannot be read, so it stays as it is.
     pub is_damaged: bool,
 }
 
 impl FileInfo {
-    pub fn of(file: &FileEntry, is_damaged: bool) -> Self {
+    pub fn of(file: &FileHandle, is_damaged: bool) -> Self {
         Self {
             id: file.id,
             rows: file.rows,
@@ -55,6 +56,7 @@ impl FileInfo {
             max_time: file.max_time,
             min_version: file.min_version,
             max_version: file.max_version,
+            arrived_ms: file.arrived_ms(),
             is_damaged,
         }
     }
@@ -270,7 +272,7 @@ impl Picker<'_> {
 
     /// Milliseconds since the latest row of some files arrived.
     fn age(&self, files: &[FileInfo]) -> u64 {
-        let latest = files.iter().map(|file| file.max_version.millis()).max();
+        let latest = files.iter().map(|file| file.arrived_ms).max();
         self.now_ms.saturating_sub(latest.unwrap_or(0))
     }
 
@@ -314,10 +316,10 @@ impl Picker<'_> {
     /// rows of their times and versions, or one that was written together with an input. `None` if rows keep their
     /// versions.
     fn between(&self, inputs: &[FileInfo]) -> Option<&FileInfo> {
-        if self.keep_versions || inputs.len() < 2 {
+        let low = inputs.iter().map(|file| file.min_version).min()?;
+        if self.keep_versions || low.is_migrated() || inputs.len() < 2 {
             return None;
         }
-        let low = inputs.iter().map(|file| file.min_version).min()?;
         let high = inputs.iter().map(|file| file.max_version).max()?;
         let span = span_of(inputs);
         let comes_between = |file: &&FileInfo| {
@@ -348,8 +350,11 @@ impl Picker<'_> {
         };
         let fitting = files.iter().take(INPUTS_MAX).take_while(fits).count();
         let mut count = fitting.max(least).min(files.len());
-        // Files that were written together stay together.
-        while count < files.len() && files[count].max_version == files[count - 1].max_version {
+        // Files that were written together stay together. All files of a migration's run have one version.
+        while count < files.len()
+            && files[count].max_version == files[count - 1].max_version
+            && !files[count].max_version.is_migrated()
+        {
             count += 1;
         }
         let inputs = &files[..count];

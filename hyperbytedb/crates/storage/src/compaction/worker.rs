@@ -226,7 +226,7 @@ fn next_job(state: &EngineState, table: &Table, settle: bool) -> Option<Job> {
         return None;
     }
     let limits = limits_of(state, table, settle)?;
-    let now_ms = u64::try_from(state.clock.now_ns() / 1_000_000).unwrap_or(0);
+    let now_ms = state.clock.now_ms();
     let keep_versions = state.config.layout.keep_versions || state.faults.breaks(Rule::NoneBetween);
     picker::plan(&files, now_ms, keep_versions, &limits)
 }

@@ -3,19 +3,39 @@
 use crate::catalog::CatalogTransaction;
 use crate::catalog::applied::{Applied, AppliedResult, Refusal};
 use crate::catalog::change::Change;
+use crate::catalog::migration::{Author, MigrationStep};
 use crate::catalog::pin::DatabasePin;
 use crate::clock::Version;
 use crate::ddl::delete::Delete;
 use crate::ddl::{
-    Order, backfill, continuous_query, database, delete, field, measurement, policy, rename,
-    subscription, user,
+    Order, backfill, continuous_query, database, delete, field, measurement, migration, policy,
+    rename, subscription, user,
 };
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 
-/// Carries out a change.
+/// Carries out a change, and notes it in the record of an open migration.
 pub(crate) fn perform(state: &EngineState, order: &Order<'_>, change: &Change) -> Result<()> {
+    let (change, author) = match change {
+        Change::Migration(MigrationStep::Apply { revision, change }) => (
+            &**change,
+            Author::Migration {
+                revision: *revision,
+            },
+        ),
+        change => (change, Author::Client),
+    };
+    let order = &Order {
+        change: Some((change, author)),
+        ..*order
+    };
+    dispatch(state, order, change)?;
+    migration::record_change_without_effect(state, order)
+}
+
+fn dispatch(state: &EngineState, order: &Order<'_>, change: &Change) -> Result<()> {
     match change {
+        Change::Migration(step) => migration::take_step(state, order, step),
         Change::CreateDatabase { name, policy } => {
             let policy = policy
                 .as_ref()
@@ -208,6 +228,7 @@ fn apply_once(state: &EngineState, entry: &OrderedEntry) -> Result<Option<Refusa
         version: Some(next.version),
         entry: Some((&next, &result)),
         pins: &entry.pins,
+        change: None,
     };
     let refused = match change.map(|change| perform(state, &order, change)) {
         None => result.refused.clone(),

@@ -14,7 +14,7 @@ use crate::catalog::CatalogTransaction;
 use crate::catalog::database::Database;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate, Tombstone};
 use crate::clock::Version;
-use crate::ddl::field::free_fields;
+use crate::ddl::field::{free_emptied_columns, free_fields};
 use crate::ddl::forget::{forget_table, forget_unwritten, forget_without_points};
 use crate::ddl::{Order, save};
 use crate::error::Result;
@@ -75,9 +75,8 @@ pub(crate) fn delete(state: &EngineState, order: &Order<'_>, delete: &Delete<'_>
             met.extend(stone.filter(), &inner.series);
             met.meets(&inner.series)
         };
-        // Where writes of other nodes may arrive late, the tombstone must wait for them, even if it matches nothing
-        // now.
-        if !state.config.layout.keep_versions && !tables.iter().any(&mut meets) {
+        // The tombstone must wait for late writes, even if it matches nothing now.
+        if !state.expects_late_writes() && !tables.iter().any(&mut meets) {
             return record.map_or(Ok(()), |record| save(state, order, record));
         }
         stamp(state, &mut stone, delete.version, positions.visible);
@@ -127,6 +126,7 @@ pub(crate) fn bind(
 pub(crate) fn draft(delete: &Delete<'_>) -> Result<DatabaseTombstone> {
     DatabaseTombstone::new(Tombstone {
         version: Version::ZERO,
+        floor: Version::ZERO,
         policy: delete.policy.map(str::to_string),
         measurements: delete.measurements.clone(),
         renamed: BTreeMap::new(),
@@ -229,6 +229,9 @@ fn settle(state: &EngineState, stone: &Arc<DatabaseTombstone>, tables: &[Watched
             continue;
         }
         free_fields(state, table, stone)?;
+        if stone.tombstone.is_replacement() {
+            free_emptied_columns(state, table)?;
+        }
         let met = table.read().series.select(stone.filter());
         match is_whole {
             true => forget_unwritten(state, table, watch, &met)?,

@@ -38,7 +38,7 @@ pub(crate) fn drop_measurement(
         let database = &record.stored_name().to_string();
         stamp(state, &mut stone, order.version, positions.visible);
         let stone = Arc::new(stone);
-        if tables.is_empty() && !state.config.layout.keep_versions {
+        if tables.is_empty() && !state.expects_late_writes() {
             return save_with(state, order, record, changes);
         }
         // Tables with later writes from another node stay.

@@ -1,6 +1,7 @@
 //! The whole schema, for exchange between nodes.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::hash::Hash;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -9,6 +10,7 @@ use crate::catalog::record::{TableName, Tombstone};
 use crate::catalog::snapshot::SchemaSnapshot;
 use crate::clock::Version;
 use crate::ddl::delete::watched;
+use crate::ddl::migration::sparing;
 use crate::ddl::{discard, remove_files};
 use crate::error::Result;
 use crate::state::{EngineState, Watched};
@@ -38,6 +40,7 @@ pub(crate) fn export(state: &EngineState) -> SchemaSnapshot {
         users: schema.users.clone(),
         tombstones,
         results: state.applied.results(),
+        migration: schema.migration.clone(),
     }
 }
 
@@ -99,25 +102,35 @@ impl Plan {
         // The other node forgot these tombstones when it had no more points that they hide. This node may still have
         // some; the next flush finds out.
         let is_purged = |version| version < snapshot.applied.purged_below;
-        let wanted: HashSet<Version> = versions(snapshot.tombstones.iter().map(|(_, stone)| stone));
+        let given = snapshot.tombstones.iter();
+        let wanted: HashSet<_> = given
+            .map(|(database, stone)| identity(database, stone))
+            .collect();
+        let mut renewed = Vec::new();
         let mut forgotten: BTreeMap<String, Vec<u64>> = BTreeMap::new();
         let mut held = HashSet::new();
         for database in schema.stored_names() {
             for stone in schema.tombstones(database) {
                 let stone = &stone.tombstone;
-                let is_kept = wanted.contains(&stone.version) || is_purged(stone.version);
-                match is_kept && !databases.contains(database) {
-                    true => drop(held.insert(stone.version)),
-                    false => forgotten
-                        .entry(database.to_string())
-                        .or_default()
-                        .push(stone.seq),
+                let is_kept =
+                    wanted.contains(&identity(database, stone)) || is_purged(stone.version);
+                let is_kept = is_kept && !databases.contains(database);
+                let migration = snapshot.migration.as_ref().filter(|_| is_kept);
+                let successor = migration.and_then(|migration| sparing(stone, migration));
+                if is_kept && successor.is_none() {
+                    held.insert(identity(database, stone));
+                    continue;
                 }
+                renewed.extend(successor.map(|stone| (database.to_string(), stone)));
+                forgotten
+                    .entry(database.to_string())
+                    .or_default()
+                    .push(stone.seq);
             }
         }
         let mut added = Vec::new();
-        for (database, stone) in &snapshot.tombstones {
-            if held.contains(&stone.version) {
+        for (database, stone) in snapshot.tombstones.iter().chain(&renewed) {
+            if !held.insert(identity(database, stone)) {
                 continue;
             }
             let tombstone = Tombstone {
@@ -186,6 +199,8 @@ impl Plan {
         for (database, stone) in &self.added {
             changes.tombstone(database, &stone.tombstone);
         }
+        changes.migration(snapshot.migration.as_ref());
+        changes.remove_verified_ranges();
         changes.applied(&snapshot.applied);
         for result in &snapshot.results {
             changes.applied_result(result);
@@ -214,6 +229,7 @@ impl Plan {
             state.series_bounds.forget(&database.name);
         }
         schema.users.clone_from(&snapshot.users);
+        schema.migration.clone_from(&snapshot.migration);
         schema.forget_last_runs();
         let mut later = Vec::with_capacity(self.added.len());
         for (database, stone) in &self.added {
@@ -252,6 +268,8 @@ fn kept_policies<'a>(schema: &Schema, snapshot: &'a SchemaSnapshot) -> HashSet<(
     kept
 }
 
-fn versions<'a>(stones: impl Iterator<Item = &'a Tombstone>) -> HashSet<Version> {
-    stones.map(|stone| stone.version).collect()
+/// What tells tombstones apart on all nodes. Those of a migration's run share their version.
+fn identity<'a>(database: &'a str, stone: &'a Tombstone) -> impl Hash + Eq + use<'a> {
+    let range = (stone.policy.as_deref(), stone.min_time, stone.max_time);
+    (database, stone.version, stone.floor, range)
 }

@@ -66,6 +66,12 @@ pub(crate) fn recover(state: &EngineState) -> Result<()> {
             .insert(database.name.clone(), database);
     }
     load.schema.users = state.catalog.users()?;
+    load.schema.migration = state.catalog.migration()?;
+    if let Some(migration) = &load.schema.migration {
+        load.newest = load
+            .newest
+            .max(migration.closed.unwrap_or(migration.opened));
+    }
     for run in state.catalog.last_runs()? {
         let of = (run.database, run.name);
         load.schema.last_runs.insert(of, run.at_ns);
@@ -319,11 +325,11 @@ fn replay(state: &EngineState, flushed: u64, known_log: bool) -> Result<()> {
 /// Replays one entry, unless its database or policy was dropped after it. Points that were deleted after it stay
 /// deleted.
 fn replay_entry(state: &EngineState, entry: Entry) {
-    let version = entry.header.stamp.version;
     let created = created(state, &entry.database, &entry.policy);
-    let Some(created) = created.filter(|created| *created < version) else {
+    let Some(created) = created.filter(|created| *created < entry.header.stamp.version) else {
         return;
     };
+    let version = entry.header.row_version();
     let names = (entry.database.as_str(), entry.policy.as_str());
     let prepared = match entry.versions {
         None => prepare(state, names, entry.batch, Some(version)),

@@ -11,7 +11,7 @@ use crate::wal::Origin;
 use crate::write::admit::{Admitted, admit};
 use crate::write::group_commit::{Commit, Pending, WriteReport};
 use crate::write::pressure::wait_for_room;
-use crate::write::target::{OldNames, Target};
+use crate::write::target::{MigratedWrite, OldNames, Target};
 use crate::write::validate::Rejected;
 
 /// A request to write points.
@@ -36,6 +36,8 @@ pub struct WriteOptions {
     pub old_names: OldNames,
     /// Stores integers as floats in fields that have floats, whatever the configuration says.
     pub widens_integers: bool,
+    /// Stores the points below everything that clients write or delete here.
+    pub migrated: Option<MigratedWrite>,
 }
 
 impl Engine {
@@ -73,11 +75,15 @@ impl Engine {
             options,
         } = request;
         let names = (database.as_str(), policy.as_deref());
-        let mut target = Target::of_request(&self.state, names, origin, options.pin.as_ref())?;
+        let mut target = match options.migrated {
+            Some(write) => Target::for_migration(&self.state, names, write)?,
+            None => Target::of_request(&self.state, names, origin, options.pin.as_ref())?,
+        };
         target.widens_integers |= options.widens_integers;
         let rejected = match origin {
             // A migration means the names that it gives.
             Origin::Imported => Rejected::default(),
+            _ if options.migrated.is_some() => Rejected::default(),
             _ => target.resolve_old_names(&mut batch, options.old_names, self.now_ns()),
         };
         let batch = (batch, rejected);
@@ -91,7 +97,9 @@ impl Engine {
                 rejected,
                 stored,
             } => {
-                let report = self.commit(pending, rejected, false).await?;
+                // The record that a shard is verified must not outlive its points.
+                let is_synced = matches!(options.migrated, Some(MigratedWrite::Run(_)));
+                let report = self.commit(pending, rejected, is_synced).await?;
                 Ok(WriteReport { stored, ..report })
             }
         }

@@ -28,6 +28,8 @@ pub struct FileHandle {
     /// The time since which deletes that are not processed yet may hide points in the file: milliseconds since 1970, or
     /// the highest number if there are none.
     deleted_since: AtomicU64,
+    /// When its latest row was flushed, in milliseconds since 1970; 0 if that was before the start.
+    flushed_ms: AtomicU64,
     purge: PurgeQueue,
 }
 
@@ -39,6 +41,7 @@ impl FileHandle {
             entry,
             obsolete: AtomicBool::new(false),
             deleted_since: AtomicU64::new(u64::MAX),
+            flushed_ms: AtomicU64::new(0),
             purge,
         }
     }
@@ -60,6 +63,21 @@ impl FileHandle {
     pub fn deleted_since(&self, millis: u64) -> u64 {
         let before = self.deleted_since.fetch_min(millis, Ordering::AcqRel);
         before.min(millis)
+    }
+
+    /// When its latest row arrived, in milliseconds since 1970. The version of a migrated row does not say.
+    #[must_use]
+    pub fn arrived_ms(&self) -> u64 {
+        let by_version = self.max_version.millis();
+        if self.min_version.is_migrated() {
+            return by_version.max(self.flushed_ms.load(Ordering::Relaxed));
+        }
+        by_version
+    }
+
+    /// Records when its latest row was flushed, in milliseconds since 1970.
+    pub fn set_flushed_ms(&self, millis: u64) {
+        self.flushed_ms.store(millis, Ordering::Relaxed);
     }
 
     /// Marks the file as no longer in the catalog, so that its last owner has it removed.

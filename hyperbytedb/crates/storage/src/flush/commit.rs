@@ -103,7 +103,9 @@ fn publish(state: &EngineState, table: &Table, files: &[FileEntry], persisted: u
     for file in files {
         crate::metrics::file_written(file.bytes, file.rows);
     }
+    let now_ms = state.clock.now_ms();
     let handles = files.iter().map(|file| state.handle_of(file.clone()));
+    let handles = handles.inspect(|file| file.set_flushed_ms(now_ms));
     let handles = handles.collect();
     let mut inner = table.write();
     let before = inner.unflushed_bytes();
@@ -115,13 +117,18 @@ fn publish(state: &EngineState, table: &Table, files: &[FileEntry], persisted: u
 }
 
 /// Forgets tombstones that can hide nothing any more: all older points have left the WAL, memory and files. Where other
-/// nodes may send older points, tombstones stay until all nodes have agreed that none will.
+/// nodes may send older points, tombstones stay until all nodes have agreed that none will. They also stay for as long
+/// as a migration may copy such points.
 fn forget_tombstones(state: &EngineState, position: u64, purged_below: Version) -> Result<()> {
     let forgets_early = state.faults.breaks(Rule::DeletesOutliveLog);
     let mut forgotten: BTreeMap<String, Vec<u64>> = BTreeMap::new();
     let mut changes = CatalogTransaction::default();
     {
         let schema = state.schema.read();
+        let migration = schema.migration.as_ref();
+        if migration.is_some_and(|migration| migration.needs_tombstones(purged_below)) {
+            return Ok(());
+        }
         for database in schema.stored_names() {
             let stones = schema.tombstones(database).iter();
             let stones = stones.filter(|stone| {
@@ -164,7 +171,7 @@ fn forget_columns(
     stone: &DatabaseTombstone,
     changes: &mut CatalogTransaction,
 ) {
-    if stone.fields().is_none() {
+    if stone.fields().is_none() && !stone.tombstone.is_replacement() {
         return;
     }
     for table in schema.concerned(database, stone) {

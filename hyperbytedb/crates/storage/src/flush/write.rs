@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::ColumnDef;
+use crate::clock::Version;
 use crate::error::Result;
 use crate::files::{Slot, path_of};
 use crate::flush::cut::Cut;
@@ -118,7 +119,11 @@ impl Flushed<'_> {
                 rows: &rows,
                 columns: &self.columns,
                 key_of: &key_of,
-                keep_versions: self.state.config.layout.keep_versions,
+                keep_versions: self
+                    .state
+                    .config
+                    .layout
+                    .needs_versions(rows.version_bounds()),
                 clean_seq: self.tombstones.newest_seq(),
                 partition_ns: (slot.level > 0).then_some(self.cut.partition_ns),
             };
@@ -179,7 +184,8 @@ impl Flushed<'_> {
 
     fn spec(&self, slot: Slot, key_of: &dyn Fn(SeriesId) -> Vec<u8>) -> FileSpec {
         let (id, path) = self.name(slot);
-        let keep_versions = self.state.config.layout.keep_versions;
+        let versions = Version::bounds(self.runs.iter().map(SortedRun::versions));
+        let keep_versions = self.state.config.layout.needs_versions(versions);
         let columns = self.runs.iter().flat_map(|run| &run.rows.columns);
         let columns: BTreeSet<ColumnId> = columns.map(|column| column.id).collect();
         let fields = columns.into_iter().map(|id| FieldColumn {

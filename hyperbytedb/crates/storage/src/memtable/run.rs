@@ -77,6 +77,12 @@ impl SeriesRows {
 }
 
 impl SortedRun {
+    /// The lowest and the highest version of its values.
+    #[must_use]
+    pub fn versions(&self) -> (Version, Version) {
+        (self.min_version, self.max_version)
+    }
+
     /// Returns `None` if there are no rows.
     #[must_use]
     pub fn new(rows: Rows) -> Option<Self> {

@@ -33,7 +33,7 @@ pub fn windows_of<'a>(
     for held in stones {
         // Readers leave out columns of fields that were dropped after everything in a file.
         let is_whole = |file: &FileHandle| {
-            held.stone.fields().is_some() && file.max_version < held.stone.tombstone.version
+            held.stone.fields().is_some() && held.stone.hides_versions(file.versions())
         };
         let of_files = files.iter();
         let of_files = of_files.filter(|file| held.concerns_file(file) && !is_whole(file));

@@ -285,7 +285,7 @@ impl ReadView {
     /// Returns true if a field was dropped after everything in a file was written.
     #[must_use]
     pub fn has_dropped(&self, file: &FileEntry, field: &str) -> bool {
-        self.tombstones.drop_field(field, file.max_version)
+        self.tombstones.drop_field(field, file.versions())
     }
 
     /// The approximate number of rows that the selected series have in a file.

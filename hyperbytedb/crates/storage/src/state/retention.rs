@@ -41,6 +41,16 @@ impl EngineState {
         let record = stored.unwrap_or_else(|| {
             let tables = self.tables();
             let versions = tables.iter().map(|table| table.read().max_version());
+            // The versions of migrated points are no times.
+            let migration = self
+                .schema
+                .read()
+                .migration
+                .as_ref()
+                .map(|migration| migration.opened);
+            let versions = versions
+                .filter(|version| !version.is_migrated())
+                .chain(migration);
             ClockRecord {
                 trusted_ns: versions.max().unwrap_or_default().time_ns(),
                 suspect: None,

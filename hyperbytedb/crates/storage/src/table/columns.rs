@@ -10,6 +10,7 @@ use points::FieldType;
 
 use crate::catalog::file::VERSION_COLUMN;
 use crate::catalog::record::{ColumnDef, DeclaredType};
+use crate::clock::Version;
 use crate::files::FileHandle;
 use crate::rows::ColumnId;
 use crate::rows::retyped::{MixedField, Retyped, RetypedField};
@@ -83,6 +84,19 @@ impl TableInner {
         }
     }
 
+    /// Drops a column that has no visible value.
+    pub(crate) fn drop_column(&mut self, column: ColumnId) {
+        let field = &self.columns[column as usize].name;
+        if let Some(ids) = self.by_name.get_mut(field) {
+            ids.retain(|id| *id != column);
+            if ids.is_empty() {
+                self.by_name.remove(field);
+            }
+        }
+        self.dropped_columns.insert(column);
+        self.schema_changed = true;
+    }
+
     /// Returns true if memory or a file, except the `older` ones, may have a value of a column that a delete does not
     /// hide.
     fn has_later_values(
@@ -95,22 +109,22 @@ impl TableInner {
         let mut runs = self.memtable.runs().iter().chain(&self.frozen);
         let mut files = self.files_with_later(column, stone);
         files.any(|file| !older.contains(&(column, file.id)))
-            || runs.any(|run| run.has_later_values(column, version))
+            || runs.any(|run| {
+                let is_spared = !stone.tombstone.hides_version(run.min_version);
+                run.has_later_values(column, if is_spared { Version::ZERO } else { version })
+            })
     }
 
-    /// The files with a column that have values as late as a delete, in this column or another.
+    /// The files with a column that have values which a delete is too early to hide, in this column or another.
     pub(crate) fn files_with_later<'a>(
         &'a self,
         column: ColumnId,
-        stone: &DatabaseTombstone,
+        stone: &'a DatabaseTombstone,
     ) -> impl Iterator<Item = &'a Arc<FileHandle>> + use<'a> {
-        let (physical, version) = (
-            &self.columns[column as usize].physical,
-            stone.tombstone.version,
-        );
+        let physical = &self.columns[column as usize].physical;
         self.files.iter().filter(move |file| {
             let mut columns = file.columns.iter();
-            file.max_version >= version && columns.any(|own| own.physical == *physical)
+            !stone.hides_versions(file.versions()) && columns.any(|own| own.physical == *physical)
         })
     }
 
@@ -250,13 +264,13 @@ impl TableInner {
     #[must_use]
     pub fn has_values(&self, column: ColumnId, time: (i64, i64)) -> bool {
         let ColumnDef { name, physical, .. } = &self.columns[column as usize];
-        let is_dropped = |newest| self.tombstones.drop_field(name, newest);
+        let is_dropped = |versions| self.tombstones.drop_field(name, versions);
         let in_file = |file: &Arc<FileHandle>| {
-            file.has_values(physical, time) && !is_dropped(file.max_version)
+            file.has_values(physical, time) && !is_dropped(file.versions())
         };
         let mut runs = self.memtable.runs().iter().chain(&self.frozen);
         self.files.iter().any(in_file)
-            || runs.any(|run| run.has_values(column, time) && !is_dropped(run.max_version))
+            || runs.any(|run| run.has_values(column, time) && !is_dropped(run.versions()))
     }
 
     /// The columns that may have a value in a range of time (both ends included).
@@ -267,7 +281,7 @@ impl TableInner {
         for file in files {
             let columns = file.columns.iter().filter(|own| {
                 file.spans_meet(&own.physical, time)
-                    && !self.tombstones.drop_field(&own.name, file.max_version)
+                    && !self.tombstones.drop_field(&own.name, file.versions())
             });
             in_files.extend(columns.map(|own| own.physical.as_str()));
         }

@@ -8,9 +8,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::catalog::database::Database;
+use crate::catalog::migration::Migration;
 use crate::catalog::pin::DatabasePin;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate, TableName, User};
-use crate::error::{Result, StorageError};
+use crate::error::{MigrationError, Result, StorageError};
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
 
@@ -23,6 +24,8 @@ pub struct Schema {
     pub databases: BTreeMap<String, Database>,
     /// In the order in which they were created.
     pub users: Vec<User>,
+    /// The open migration, or the last one.
+    pub migration: Option<Migration>,
     /// The last runs of continuous queries, in nanoseconds since 1970, by database and name.
     pub last_runs: BTreeMap<(String, String), i64>,
     /// By the stored names of database, measurement and policy.
@@ -189,6 +192,30 @@ impl Schema {
             .ok_or(StorageError::UserNotFound)
     }
 
+    /// # Errors
+    /// When no migration is open.
+    pub fn open_migration(&self) -> Result<&Migration> {
+        let migration = self.migration.as_ref();
+        let open = migration.filter(|migration| migration.is_open());
+        open.ok_or(StorageError::Migration(MigrationError::NotOpen))
+    }
+
+    /// Returns true if a policy may have points that the last migration has not copied.
+    #[must_use]
+    pub fn has_client_points(&self, database: &str, policy: &str) -> bool {
+        let range = self.migration.as_ref().map(Migration::versions);
+        let mut tables = self
+            .of_database(database)
+            .filter(|table| table.policy() == policy);
+        tables.any(|table| {
+            let inner = table.read();
+            let mut sources = inner.source_bounds();
+            sources.any(|(_, (oldest, newest))| {
+                range.is_none_or(|range| !range.contains(oldest) || !range.contains(newest))
+            })
+        })
+    }
+
     /// Returns true if any user is an admin.
     #[must_use]
     pub fn has_admin(&self) -> bool {
@@ -268,7 +295,8 @@ impl Schema {
         let later = &later.tombstone;
         let is_covered = |stone: &&Arc<DatabaseTombstone>| {
             let stone = &stone.tombstone;
-            stone.version < later.version
+            let is_same_run = later.is_replacement() && stone.version == later.version;
+            (later.hides_version(stone.version) || is_same_run)
                 && later.measurements.covers(&stone.measurements)
                 && (later.measurements == MeasurementScope::All || later.renamed == stone.renamed)
                 && (later.policy.is_none() || later.policy == stone.policy)

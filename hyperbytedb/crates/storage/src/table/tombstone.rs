@@ -96,6 +96,7 @@ impl DatabaseTombstone {
         let tombstone = &self.tombstone;
         clean_seq < tombstone.seq
             && file.min_version < tombstone.version
+            && (file.max_version >= tombstone.floor || !file.min_version.is_migrated())
             && file.min_time <= tombstone.max_time
             && file.max_time >= tombstone.min_time
             && (self.fields().is_none() || file.columns.iter().any(|own| self.has_field(&own.name)))
@@ -114,10 +115,16 @@ impl DatabaseTombstone {
         fields.is_none_or(|fields| fields.iter().any(|own| own == field))
     }
 
-    /// Returns true if it drops a field with all values up to a version, whatever their series and time.
+    /// Returns true if it drops a field with all values between two versions, whatever their series and time.
     #[must_use]
-    pub fn drops_field(&self, field: &str, newest: Version) -> bool {
-        self.fields().is_some() && newest < self.tombstone.version && self.has_field(field)
+    pub fn drops_field(&self, field: &str, versions: (Version, Version)) -> bool {
+        self.fields().is_some() && self.hides_versions(versions) && self.has_field(field)
+    }
+
+    /// Returns true if it hides all versions from the oldest to the newest.
+    #[must_use]
+    pub fn hides_versions(&self, (oldest, newest): (Version, Version)) -> bool {
+        self.tombstone.hides_version(oldest) && self.tombstone.hides_version(newest)
     }
 
     /// The series that it applies to.
@@ -129,7 +136,7 @@ impl DatabaseTombstone {
     /// Returns true if it hides a value with this time and version, provided that the series matches.
     #[must_use]
     pub fn hides_at(&self, time: i64, version: Version) -> bool {
-        version < self.tombstone.version
+        self.tombstone.hides_version(version)
             && time >= self.tombstone.min_time
             && time <= self.tombstone.max_time
     }
@@ -160,7 +167,7 @@ impl DatabaseTombstone {
         let tombstone = &self.tombstone;
         let has_all = tombstone.series == SeriesPredicate::All
             && file.columns.iter().all(|own| self.has_field(&own.name));
-        (has_all && file.max_version < tombstone.version && self.concerns_file(file))
+        (has_all && self.hides_versions(file.versions()) && self.concerns_file(file))
             .then_some((tombstone.min_time, tombstone.max_time))
     }
 }
@@ -297,11 +304,11 @@ impl Tombstones {
         }
     }
 
-    /// Returns true if a field was dropped with all values up to a version, whatever their series and time.
+    /// Returns true if a field was dropped with all values between two versions, whatever their series and time.
     #[must_use]
-    pub fn drop_field(&self, field: &str, newest: Version) -> bool {
+    pub fn drop_field(&self, field: &str, versions: (Version, Version)) -> bool {
         self.iter()
-            .any(|held| held.stone.drops_field(field, newest))
+            .any(|held| held.stone.drops_field(field, versions))
     }
 
     fn has(&self, stone: &Arc<DatabaseTombstone>) -> bool {

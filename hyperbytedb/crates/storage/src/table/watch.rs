@@ -28,7 +28,8 @@ impl Watch {
 
     /// Records the series of some rows.
     pub fn note(&self, run: &SortedRun) {
-        if run.max_version > self.after {
+        // A migration that is opened after the delete brings older rows that it does not hide.
+        if run.max_version > self.after || run.min_version.is_migrated() {
             let series = run.series_rows(None).map(|of| of.series);
             self.written.lock().extend(series);
         }

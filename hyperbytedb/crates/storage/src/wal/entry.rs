@@ -7,7 +7,7 @@
 //! | 0 | 1 | format, 2 |
 //! | 1 | 8 | version |
 //! | 9 | 1 | flags: 1 replicated, 2 forwarded without the version that its node gave |
-//! | 10 | 1 | kind: 1 batch, 2 rows with versions, 3 marker |
+//! | 10 | 1 | kind: 1 batch, 2 rows with versions, 3 marker, 4 migrated batch |
 //! | 11 | 8 | origin node |
 //! | 19 | 8 | id of the origin's WAL |
 //! | 27 | 8 | position in the origin's WAL |
@@ -24,6 +24,9 @@
 //! versions. A marker stands for entries of another node's WAL that are not stored here: it has no names, and its
 //! payload is empty or contains the two ends of a gap. The earlier format 1 has format, version, flags and origin node,
 //! then the names and the batch. Recovery, replication and the flush use only these bytes.
+//!
+//! The payload of a migrated batch begins with the version of its rows (8 bytes), which is far below that of the entry.
+//! The entry's version still says when it was accepted, and whether that was before its policy was dropped.
 
 use points::Batch;
 use points::codec::{decode_numbers, encode_numbers};
@@ -47,6 +50,7 @@ const FLAG_FORWARDED: u8 = 2;
 const KIND_BATCH: u8 = 1;
 const KIND_ROWS: u8 = 2;
 const KIND_MARKER: u8 = 3;
+const KIND_MIGRATED: u8 = 4;
 
 /// The origin of a write, which decides how conflicts are handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -100,7 +104,17 @@ pub struct Header {
     pub is_marker: bool,
     /// The rows of the batch have their own versions.
     pub has_versions: bool,
+    /// The version of the rows of a migrated batch.
+    pub migrated: Option<Version>,
     pub origin: LogPosition,
+}
+
+impl Header {
+    /// The version of the rows, unless each has its own.
+    #[must_use]
+    pub fn row_version(&self) -> Version {
+        self.migrated.unwrap_or(self.stamp.version)
+    }
 }
 
 /// A decoded entry.
@@ -133,6 +147,7 @@ fn header_bytes(header: &Header, flags: u8) -> Vec<u8> {
     out[KIND_AT] = match (header.is_marker, header.has_versions) {
         (true, _) => KIND_MARKER,
         (false, true) => KIND_ROWS,
+        (false, false) if header.migrated.is_some() => KIND_MIGRATED,
         (false, false) => KIND_BATCH,
     };
     let origin = header.origin;
@@ -144,9 +159,15 @@ fn header_bytes(header: &Header, flags: u8) -> Vec<u8> {
     out
 }
 
-/// Encodes the header and batch of an entry, without its stamp.
+/// Encodes the header and batch of an entry, without its stamp. `migrated` is the version of migrated rows.
 #[must_use]
-pub fn encode_entry(database: &str, policy: &str, origin: Origin, batch: &Batch) -> Vec<u8> {
+pub fn encode_entry(
+    database: &str,
+    policy: &str,
+    origin: Origin,
+    migrated: Option<Version>,
+    batch: &Batch,
+) -> Vec<u8> {
     let payload = batch.encode();
     let (flags, node) = match origin {
         Origin::Local | Origin::Imported => (0, 0),
@@ -159,11 +180,15 @@ pub fn encode_entry(database: &str, policy: &str, origin: Origin, batch: &Batch)
             node,
             ..LogPosition::default()
         },
+        migrated,
         ..Header::default()
     };
     let mut out = header_bytes(&header, flags);
-    out.reserve(payload.len() + database.len() + policy.len() + 8);
+    out.reserve(payload.len() + database.len() + policy.len() + 16);
     push_names(&mut out, database, policy);
+    if let Some(version) = migrated {
+        out.extend_from_slice(&version.0.to_le_bytes());
+    }
     out.extend_from_slice(&payload);
     out
 }
@@ -203,16 +228,23 @@ pub fn encode_marker(origin: LogPosition, gap: Option<Gap>) -> Vec<u8> {
     out
 }
 
-/// Encodes rows with their own versions, for a node that lacks them.
+/// Encodes rows with their own versions, for a node that lacks them. `created` is the version of their policy. The
+/// entry gets a higher one even if all rows are migrated, which tells them from those of a dropped predecessor.
 #[must_use]
-pub fn encode_rows(database: &str, policy: &str, batch: &Batch, versions: &RowVersions) -> Vec<u8> {
+pub fn encode_rows(
+    (database, policy): (&str, &str),
+    created: Version,
+    batch: &Batch,
+    versions: &RowVersions,
+) -> Vec<u8> {
+    let least = Version(created.0.saturating_add(1));
     let numbers = |versions: &[Version]| {
         let numbers: Vec<u64> = versions.iter().map(|version| version.0).collect();
         encode_numbers(&numbers)
     };
     let header = Header {
         stamp: Stamp {
-            version: versions.rows.iter().copied().max().unwrap_or_default(),
+            version: versions.rows.iter().copied().fold(least, Version::max),
             ..Stamp::default()
         },
         has_versions: true,
@@ -303,6 +335,7 @@ pub fn header_of(entry: &[u8]) -> Option<Header> {
             replicated,
             is_marker: false,
             has_versions: false,
+            migrated: None,
             origin: LogPosition {
                 node,
                 ..LogPosition::default()
@@ -310,9 +343,13 @@ pub fn header_of(entry: &[u8]) -> Option<Header> {
         });
     }
     let kind = *entry.get(KIND_AT)?;
-    if !(KIND_BATCH..=KIND_MARKER).contains(&kind) {
+    if !(KIND_BATCH..=KIND_MIGRATED).contains(&kind) {
         return None;
     }
+    let migrated = match kind {
+        KIND_MIGRATED => Some(Version(number_at(split_names(entry)?.2, 0)?)),
+        _ => None,
+    };
     Some(Header {
         stamp: Stamp {
             version,
@@ -322,6 +359,7 @@ pub fn header_of(entry: &[u8]) -> Option<Header> {
         replicated,
         is_marker: kind == KIND_MARKER,
         has_versions: kind == KIND_ROWS,
+        migrated,
         origin: LogPosition {
             node: number_at(entry, ORIGIN_AT)?,
             log: number_at(entry, ORIGIN_AT + 8)?,
@@ -375,7 +413,11 @@ pub fn decode_entry(bytes: &[u8]) -> std::result::Result<Entry, String> {
             let (batch, versions) = decode_rows(payload)?;
             (entry.batch, entry.versions) = (batch, Some(versions));
         }
-        (false, _) => entry.batch = Batch::decode(payload).map_err(|error| error.to_string())?,
+        (false, _) => {
+            let start = header.migrated.map_or(0, |_| size_of::<Version>());
+            let batch = payload.get(start..).unwrap_or_default();
+            entry.batch = Batch::decode(batch).map_err(|error| error.to_string())?;
+        }
         (true, 0) => {}
         (true, _) => {
             let (after, through) = (number_at(payload, 0), number_at(payload, 8));
@@ -410,7 +452,7 @@ mod tests {
             node: 7,
             version: Version(9),
         };
-        let mut entry = encode_entry("dä/:b", "rp", origin, &batch);
+        let mut entry = encode_entry("dä/:b", "rp", origin, None, &batch);
         let set = Stamp {
             version: Version(42),
             after: 3,
@@ -437,7 +479,7 @@ mod tests {
 
     #[test]
     fn a_replicated_entry_keeps_version_and_batch_and_names_its_place() {
-        let mut own = encode_entry("db", "rp", Origin::Local, &Batch::default());
+        let mut own = encode_entry("db", "rp", Origin::Local, None, &Batch::default());
         let set = Stamp {
             version: Version(77),
             after: 1,
@@ -506,7 +548,7 @@ mod tests {
             rows: vec![Version(5), Version(u64::MAX), Version(7)],
             values: vec![None, Some(vec![Version(2), Version(0), Version(0)])],
         };
-        let entry = encode_rows("db", "rp", &batch, &versions);
+        let entry = encode_rows(("db", "rp"), Version::ZERO, &batch, &versions);
         let decoded = decode_entry(&entry).unwrap();
         assert_eq!(decoded.header.stamp.version, Version(u64::MAX));
         assert!(decoded.header.replicated && !decoded.header.is_marker);

@@ -61,7 +61,7 @@ pub(crate) fn admit(
             return Ok(Admitted::Nothing(dropped));
         }
         Origin::Replicated { version, .. } => Some(version),
-        Origin::Local | Origin::Imported | Origin::Forwarded => None,
+        Origin::Local | Origin::Imported | Origin::Forwarded => target.migrated,
     };
     let now_ns = state.clock.now_ns();
     if matches!(origin, Origin::Local | Origin::Imported) {
@@ -85,7 +85,8 @@ pub(crate) fn admit(
         None => vec![batch],
     };
     let entries = pieces.iter();
-    let entries = entries.map(|piece| encode_entry(names.0, names.1, origin, piece));
+    let entries =
+        entries.map(|piece| encode_entry(names.0, names.1, origin, target.migrated, piece));
     let entries: Vec<Vec<u8>> = entries.collect();
     if state.replication.feed.is_some()
         && let Some(large) = entries.iter().find(|entry| entry.len() > ENTRY_BYTES_MAX)
@@ -122,7 +123,7 @@ pub(crate) fn admit_copy(state: &EngineState, bytes: Vec<u8>, entry: Entry) -> P
     match created.filter(|created| *created < entry.header.stamp.version) {
         Some(created) => {
             let names = (entry.database.as_str(), entry.policy.as_str());
-            let version = Some(entry.header.stamp.version);
+            let version = Some(entry.header.row_version());
             Pending {
                 entry: bytes,
                 origin,
@@ -140,7 +141,8 @@ pub(crate) fn admit_rows(state: &EngineState, bytes: Vec<u8>, entry: Entry) -> O
         node: 0,
         version: entry.header.stamp.version,
     };
-    let created = created(state, &entry.database, &entry.policy)?;
+    let created = created(state, &entry.database, &entry.policy);
+    let created = created.filter(|created| *created < entry.header.stamp.version)?;
     let names = (entry.database.as_str(), entry.policy.as_str());
     let rows = prepare_rows(state, names, entry.batch, entry.versions?, created);
     (!rows.is_empty()).then_some(Pending {

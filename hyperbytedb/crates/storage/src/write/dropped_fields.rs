@@ -13,7 +13,7 @@ pub(crate) fn remove_dropped_fields(inner: &TableInner, part: &mut PointTable, v
     let before = part.fields.len();
     let tombstones = &inner.tombstones;
     part.fields
-        .retain(|field| !tombstones.drop_field(&field.name, version));
+        .retain(|field| !tombstones.drop_field(&field.name, (version, version)));
     if part.fields.len() < before {
         remove_empty_rows(part);
     }
@@ -37,14 +37,17 @@ pub(crate) fn remove_dropped_values(
     let mut of_values = std::mem::take(&mut versions.values).into_iter();
     for mut field in fields {
         let own = of_values.next().flatten();
-        if inner.tombstones.drop_field(&field.name, Version::ZERO) {
+        if inner
+            .tombstones
+            .drop_field(&field.name, (Version::ZERO, Version::ZERO))
+        {
             let rows = versions.rows.len();
             let mut is_there = field.present.take().unwrap_or_else(|| vec![true; rows]);
             for (row, is_there) in is_there.iter_mut().enumerate() {
                 let of_value = own.as_ref().map(|own| own[row]);
                 let of_value = of_value.filter(|version| *version != Version::ZERO);
                 let version = of_value.unwrap_or(versions.rows[row]);
-                *is_there &= !inner.tombstones.drop_field(&field.name, version);
+                *is_there &= !inner.tombstones.drop_field(&field.name, (version, version));
             }
             if !is_there.contains(&true) {
                 continue;

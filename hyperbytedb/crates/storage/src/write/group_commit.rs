@@ -252,7 +252,7 @@ fn publish(state: &EngineState, position: u64, pending: Pending) -> Vec<Arc<Tabl
     };
     let mut mergeable = Vec::new();
     for prepared in pending.rows {
-        if apply(state, &prepared.table, prepared.rows, header.stamp.version) {
+        if apply(state, &prepared.table, prepared.rows, header.row_version()) {
             mergeable.push(prepared.table);
         }
     }

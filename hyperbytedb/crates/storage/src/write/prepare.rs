@@ -89,7 +89,7 @@ pub(crate) fn prepare(
 }
 
 /// As [`prepare`], for rows of one measurement that have their own versions. Leaves out rows that a later delete hides,
-/// and rows with versions not above `created`.
+/// and rows of clients with versions not above `created`.
 pub(crate) fn prepare_rows(
     state: &EngineState,
     (database, policy): (&str, &str),
@@ -158,7 +158,7 @@ fn visible_rows(
         let is_hidden = stones
             .iter()
             .any(|(stone, met)| met[series] && stone.hides_at(part.times[row], version));
-        version > created && !is_hidden && has_value(part, row)
+        (version > created || version.is_migrated()) && !is_hidden && has_value(part, row)
     };
     (0..part.times.len() as u32).filter(is_visible).collect()
 }
@@ -180,7 +180,7 @@ fn remove_deleted(inner: &TableInner, parts: &mut Vec<PointTable>, version: Vers
     }
     let stones = inner.tombstones.iter().map(|held| &held.stone);
     let stones = stones.filter(|stone| stone.fields().is_none());
-    for stone in stones.filter(|stone| stone.tombstone.version > version) {
+    for stone in stones.filter(|stone| stone.tombstone.hides_version(version)) {
         for part in &mut *parts {
             let is_met = |tags: &TagSet| stone.filter().matches_key(&encode_key(tags));
             let met: Vec<bool> = part.series.iter().map(is_met).collect();

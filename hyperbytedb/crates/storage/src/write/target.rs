@@ -37,6 +37,17 @@ pub(crate) struct Target {
     measurements: MeasurementNames,
     /// Whether integers are stored as floats in fields that have floats.
     pub widens_integers: bool,
+    /// The version of the rows, if a migration copies them.
+    pub migrated: Option<Version>,
+}
+
+/// How points come from the server that is being migrated.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MigratedWrite {
+    /// The server forwards a write of one of its clients.
+    Copy,
+    /// The run with this version has read them from the server.
+    Run(Version),
 }
 
 impl Target {
@@ -59,6 +70,26 @@ impl Target {
             return Err(StorageError::DatabaseReplaced(database.to_string()));
         }
         Self::new(state, record, policy)
+    }
+
+    /// The target of points that a migration copies.
+    ///
+    /// # Errors
+    /// When the open migration does not copy into this policy, or a later run has begun.
+    pub fn for_migration(
+        state: &EngineState,
+        (database, policy): (&str, Option<&str>),
+        write: MigratedWrite,
+    ) -> Result<Self> {
+        let schema = state.schema.read();
+        let migration = schema.open_migration()?;
+        let mut target = Self::new(state, schema.database(database)?, policy)?;
+        migration.source_link(database, &target.policy.name)?;
+        target.migrated = Some(match write {
+            MigratedWrite::Copy => migration.versions().for_copy(state.clock.next()),
+            MigratedWrite::Run(run) => migration.check_run(database, run).map(|()| run)?,
+        });
+        Ok(target)
     }
 
     /// Forwards or rejects the points of measurements with old names.
@@ -94,7 +125,14 @@ impl Target {
         let database = schema.stored_database(&entry.database);
         let database =
             database.ok_or_else(|| StorageError::DatabaseNotFound(entry.database.clone()))?;
-        let target = Self::new(state, database, Some(&entry.policy))?;
+        let mut target = Self::new(state, database, Some(&entry.policy))?;
+        target.migrated = entry.header.migrated;
+        if target.migrated.is_some() {
+            // A client may have dropped the policy and created it again.
+            schema
+                .open_migration()?
+                .source_link(&database.name, &entry.policy)?;
+        }
         target.translate(&mut entry.batch, MeasurementNames::current);
         Ok(target)
     }
@@ -108,6 +146,7 @@ impl Target {
             policy,
             measurements: database.measurement_names.clone(),
             widens_integers: state.config.widen_integers,
+            migrated: None,
         })
     }
 

@@ -24,6 +24,7 @@ mod law;
 mod listing;
 mod log_damage;
 mod merge_failures;
+mod migration;
 mod model;
 mod ordered;
 mod overlaps;

@@ -55,6 +55,7 @@ impl Model {
             max_time: *max,
             min_version: max_version,
             max_version,
+            arrived_ms: max_version.millis(),
             is_damaged: false,
         };
         self.files.push((info, rows));
@@ -220,6 +221,7 @@ fn versioned(versions: &[(u64, u64)], times: &[(i64, i64)]) -> Vec<FileInfo> {
         max_time: time.1,
         min_version: Version(versions.0),
         max_version: Version(versions.1),
+        arrived_ms: 0,
         is_damaged: false,
     });
     files.collect()

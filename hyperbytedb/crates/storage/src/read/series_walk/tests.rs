@@ -122,6 +122,7 @@ fn tombstone(dice: &mut Dice) -> Arc<DatabaseTombstone> {
         _ => SeriesPredicate::Equal("host".into(), format!("h{}", dice.below(HOSTS as u64))),
     };
     let tombstone = Tombstone {
+        floor: Version::ZERO,
         renamed: Default::default(),
         version: Version(dice.below(42)),
         policy: None,

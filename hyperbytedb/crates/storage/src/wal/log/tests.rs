@@ -37,7 +37,7 @@ fn entry(number: u64, bytes: usize) -> Vec<u8> {
     let batch = Batch {
         tables: vec![table],
     };
-    let mut entry = encode_entry("db", "rp", Origin::Local, &batch);
+    let mut entry = encode_entry("db", "rp", Origin::Local, None, &batch);
     let set = Stamp {
         version: Version(number),
         ..Stamp::default()

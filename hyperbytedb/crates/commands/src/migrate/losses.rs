@@ -1,0 +1,62 @@
+//! The parts of a source that are not copied, or not as they were.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+/// The reason for points that InfluxDB is about to remove, too.
+pub const EXPIRED: &str = "older than the retention policy keeps points";
+/// The reason for points that only a client's ALTER has made too old.
+pub const EXPIRED_BY_CLIENT: &str =
+    "older than the duration that a client has given the retention policy here";
+/// The reason for points that InfluxDB keeps and the node would not.
+pub const EXPIRED_HERE: &str =
+    "the retention policy here is shorter than in InfluxDB: lengthen it and run again";
+/// The reason for strings that are copied as InfluxDB shows them.
+pub const NOT_UTF8: &str =
+    "texts that are not UTF-8 have U+FFFD for each wrong byte, as in InfluxDB's JSON";
+
+pub struct Loss {
+    /// The number of values, or of corrupt parts.
+    pub count: u64,
+    pub reason: String,
+    pub location: String,
+}
+
+/// Losses by reason.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Losses(pub BTreeMap<String, LossTotal>);
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LossTotal {
+    pub count: u64,
+    /// The location of the first one.
+    #[serde(rename = "place")]
+    pub location: String,
+}
+
+impl Losses {
+    /// Returns true if InfluxDB would still show something that the node lacks.
+    pub fn is_serious(&self) -> bool {
+        let harmless = [EXPIRED, EXPIRED_BY_CLIENT, NOT_UTF8];
+        self.0.keys().any(|reason| !harmless.contains(&&**reason))
+    }
+
+    pub fn add(&mut self, loss: Loss) {
+        let total = self.0.entry(loss.reason).or_insert_with(|| LossTotal {
+            count: 0,
+            location: loss.location,
+        });
+        total.count += loss.count;
+    }
+
+    pub fn extend(&mut self, other: &Self) {
+        for (reason, total) in &other.0 {
+            self.add(Loss {
+                count: total.count,
+                reason: reason.clone(),
+                location: total.location.clone(),
+            });
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! The client of a node's `/api/v1/migration/`.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use hyper::Method;
+use node::migration::protocol::{Status, StatusRequest};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::super::connection::{Connection, Session};
+use super::super::output::{Failed, warn};
+
+/// The node may read a whole shard before it responds.
+const TIMEOUT: Duration = Duration::from_secs(3600);
+/// All operations can be repeated. A cluster is unavailable for some seconds when its leader fails.
+const ATTEMPTS: u32 = 30;
+
+pub struct NodeApi {
+    pub session: Session,
+    name: String,
+}
+
+impl NodeApi {
+    pub fn new(connection: &Connection) -> Result<Self, Failed> {
+        Ok(Self {
+            session: connection.session()?,
+            name: connection.name(),
+        })
+    }
+
+    pub fn status(&mut self, as_of_ns: Option<i64>) -> Result<Status, Failed> {
+        self.call("status", &StatusRequest { as_of_ns })
+    }
+
+    pub fn call<T: DeserializeOwned>(
+        &mut self,
+        operation: &str,
+        request: &impl Serialize,
+    ) -> Result<T, Failed> {
+        self.post(operation, &serde_json::to_vec(request)?.into())
+    }
+
+    pub fn post<T: DeserializeOwned>(
+        &mut self,
+        operation: &str,
+        body: &Bytes,
+    ) -> Result<T, Failed> {
+        let path = format!("/api/v1/migration/{operation}");
+        let mut attempt = 1;
+        loop {
+            let reply = self.session.send(
+                Method::POST,
+                &path,
+                "application/json",
+                body.clone(),
+                TIMEOUT,
+            )?;
+            if reply.status == 404 && operation == "status" {
+                let name = &self.name;
+                return Err(format!(
+                    "{name} is no HyperbyteDB of this version: check --to, or upgrade the node"
+                )
+                .into());
+            }
+            let is_temporary = reply.status == 503 && attempt < ATTEMPTS;
+            match self.session.accepted(reply) {
+                Ok(body) => return Ok(serde_json::from_slice(&self.session.read_whole(body)?)?),
+                Err(error) if is_temporary => warn(&format!("the node asks to wait: {error}")),
+                Err(error) => return Err(error.into()),
+            }
+            attempt += 1;
+            std::thread::sleep(Duration::from_secs(1));
+        }
+    }
+}

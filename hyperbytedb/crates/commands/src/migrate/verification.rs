@@ -1,0 +1,230 @@
+//! Verifies that the node holds every value of a range of the source.
+//!
+//! Digests by measurement prove equality without moving points. Measurements whose digests differ are read again and
+//! compared value by value on the node, which knows from each value's version whether a client caused the difference.
+
+use std::collections::{BTreeMap, HashMap};
+
+use node::migration::protocol::{Digest, MeasurementDigests, SurplusRequest};
+use points::Table;
+use points::digest::visit_digests;
+use serde::{Deserialize, Serialize};
+use storage::migration::{Comparison, Finding, Outcome, Scope};
+
+use super::super::connection::encode_parameter;
+use super::super::output::Failed;
+use super::node_api::NodeApi;
+use super::reading::between;
+use super::sending::{TableSink, pipe};
+
+/// The number of findings that are kept for each outcome. All are counted.
+const FINDINGS_KEPT: usize = 20;
+/// The number of fields of a range whose matches are kept, in order to name those with surplus values.
+const MATCHED_FIELDS_MAX: usize = 200_000;
+
+/// The digests of the source's values, by measurement.
+#[derive(Debug, Default)]
+pub struct SourceDigests(BTreeMap<String, Digest>);
+
+impl SourceDigests {
+    pub fn add(&mut self, table: &Table, time: (i64, i64)) {
+        let Some(table) = between(table, time.0, time.1) else {
+            return;
+        };
+        let total = self.0.entry(table.measurement.clone()).or_default();
+        visit_digests(&table, &mut |_, _, digest| {
+            *total = total.plus(digest.into())
+        });
+    }
+
+    pub fn total(&self) -> Digest {
+        self.0
+            .values()
+            .fold(Digest::default(), |total, digest| total.plus(*digest))
+    }
+}
+
+/// The differences between the two sides.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Findings {
+    /// The number of values.
+    pub totals: BTreeMap<Outcome, u64>,
+    pub examples: Vec<Finding>,
+}
+
+impl Findings {
+    pub fn add(&mut self, field: &str, outcome: Outcome, values: u64) {
+        if values > 0 {
+            *self.totals.entry(outcome).or_default() += values;
+            self.add_example(Finding {
+                field: field.to_string(),
+                outcome,
+                values,
+            });
+        }
+    }
+
+    fn add_example(&mut self, new: Finding) {
+        let mut similar: Vec<_> = self
+            .examples
+            .iter_mut()
+            .filter(|kept| kept.outcome == new.outcome)
+            .collect();
+        let has_room = similar.len() < FINDINGS_KEPT;
+        match similar.iter_mut().find(|kept| kept.field == new.field) {
+            Some(kept) => kept.values += new.values,
+            None if has_room => self.examples.push(new),
+            None => {}
+        }
+    }
+
+    /// Returns true if the migration has failed to reproduce something.
+    pub fn has_faults(&self) -> bool {
+        self.totals.keys().copied().any(is_fault)
+    }
+}
+
+/// Returns true unless a client or a later write explains the outcome.
+pub fn is_fault(outcome: Outcome) -> bool {
+    matches!(
+        outcome,
+        Outcome::Missing | Outcome::Different | Outcome::Surplus
+    )
+}
+
+/// The values of a measurement on the node that the source has, too.
+#[derive(Default)]
+struct Matched {
+    migrated: u64,
+    client: u64,
+    /// Migrated values by field id; incomplete if there are too many.
+    by_field: HashMap<u64, u64>,
+}
+
+/// Compares a scope of the node with the source. `read_again` passes on the source's points once more.
+///
+/// # Errors
+/// When one of the two sides cannot be read.
+pub fn verify(
+    api: &mut NodeApi,
+    scope: &Scope,
+    source: &SourceDigests,
+    read_again: impl FnOnce(TableSink<'_>) -> Result<(), Failed>,
+) -> Result<Findings, Failed> {
+    let mut stored: BTreeMap<String, MeasurementDigests> = api.call("digests", scope)?;
+    for name in source.0.keys() {
+        stored.entry(name.clone()).or_default();
+    }
+    let (mut findings, mut differing) = (Findings::default(), BTreeMap::new());
+    for (name, digests) in &stored {
+        let expected = source.0.get(name).copied().unwrap_or_default();
+        if expected
+            == digests
+                .migrated
+                .plus(digests.later_copies)
+                .plus(digests.client)
+        {
+            continue;
+        }
+        findings.add(name, Outcome::LaterCopy, digests.later_copies.values);
+        if expected == digests.migrated {
+            findings.add(name, Outcome::AddedByClient, digests.client.values);
+        } else {
+            differing.insert(name.as_str(), Matched::default());
+        }
+    }
+    if differing.is_empty() {
+        return Ok(findings);
+    }
+    compare_values(api, scope, read_again, &mut differing, &mut findings)?;
+    let names_fields = differing
+        .values()
+        .map(|matched| matched.by_field.len())
+        .sum::<usize>()
+        < MATCHED_FIELDS_MAX;
+    for (name, matched) in differing {
+        let digests = stored.get(name).copied().unwrap_or_default();
+        findings.add(
+            name,
+            Outcome::AddedByClient,
+            digests.client.values.saturating_sub(matched.client),
+        );
+        if digests.migrated.values <= matched.migrated {
+            continue;
+        }
+        if !names_fields {
+            findings.add(
+                name,
+                Outcome::Surplus,
+                digests.migrated.values - matched.migrated,
+            );
+            continue;
+        }
+        let request = SurplusRequest {
+            scope: scope.clone(),
+            measurement: name.to_string(),
+            matched: matched.by_field.into_iter().collect(),
+        };
+        // The list is empty if a client has only overwritten a value since the digests were made.
+        let surplus: Vec<Finding> = api.call("surplus", &request)?;
+        if !surplus.is_empty() {
+            *findings.totals.entry(Outcome::Surplus).or_default() +=
+                digests.migrated.values - matched.migrated;
+        }
+        surplus
+            .into_iter()
+            .for_each(|finding| findings.add_example(finding));
+    }
+    Ok(findings)
+}
+
+/// Has the node look up every value of some measurements.
+fn compare_values(
+    api: &mut NodeApi,
+    scope: &Scope,
+    read_again: impl FnOnce(TableSink<'_>) -> Result<(), Failed>,
+    differing: &mut BTreeMap<&str, Matched>,
+    findings: &mut Findings,
+) -> Result<(), Failed> {
+    let names: Vec<&str> = differing.keys().copied().collect();
+    let operation = format!(
+        "compare?scope={}",
+        encode_parameter(&serde_json::to_string(scope)?)
+    );
+    let produce = |sink: TableSink<'_>| {
+        read_again(
+            &mut |table| match between(table, scope.time.0, scope.time.1) {
+                Some(rows) if names.binary_search(&table.measurement.as_str()).is_ok() => {
+                    sink(&rows)
+                }
+                _ => Ok(()),
+            },
+        )
+    };
+    let mut fields = 0;
+    pipe(produce, |body| {
+        let comparison: Comparison = api.post(&operation, &body)?;
+        for Finding {
+            field,
+            outcome,
+            values,
+        } in comparison.findings
+        {
+            findings.add(&field, outcome, values);
+        }
+        for (name, matches) in comparison.matches {
+            let matched = differing
+                .get_mut(name.as_str())
+                .ok_or("the node has compared another measurement")?;
+            for field in matches {
+                matched.migrated += field.migrated;
+                matched.client += field.client;
+                if fields < MATCHED_FIELDS_MAX {
+                    fields += usize::from(!matched.by_field.contains_key(&field.id));
+                    *matched.by_field.entry(field.id).or_default() += field.migrated;
+                }
+            }
+        }
+        Ok(())
+    })
+}

@@ -1,0 +1,306 @@
+//! The node's side of a migration from InfluxDB: the service behind `/api/v1/migration/`.
+//!
+//! `hyperbytedb migrate` reads the old server and describes its schema. The node turns the difference to its own schema
+//! into changes (`databases` and `users`, both pure) and makes them on behalf of the migration. The record that tells
+//! what clients have done meanwhile belongs to the storage engine (`storage::migration`).
+
+mod databases;
+pub mod protocol;
+mod source;
+mod status;
+mod users;
+
+use std::sync::Arc;
+
+use storage::migration::{MigrationStep, RunRecord, Scope, SourceLink};
+use storage::{Change, Engine, MigrationError, Schema, StorageError, Version};
+
+use crate::auth;
+use crate::feed::{Changes, FeedError};
+pub use databases::describe_duration;
+use protocol::{Status, SyncRequest, SyncResponse};
+
+/// The user as which InfluxDB sends copies of its writes. InfluxDB publishes the password in `/debug/vars`, so the user
+/// has no privileges: `WRITE` would allow deletes. Its points only last until the next run.
+pub const COPY_USER: &str = "hyperbytedb_migration";
+
+/// How often the schema is planned anew, for the next stage or because a client has changed it.
+const PLANS_MAX: usize = 200;
+
+/// Changes that bring the schema closer to the source's, and what a person should know.
+#[derive(Debug, Default, PartialEq)]
+struct Plan {
+    changes: Vec<Change>,
+    /// Differences that are meant to stay.
+    notes: Vec<String>,
+    /// Parts of the source that cannot be migrated.
+    problems: Vec<String>,
+}
+
+/// Carries out the requests of `hyperbytedb migrate` and `hyperbytedb shadow`. All methods block.
+#[derive(Clone)]
+pub struct MigrationService {
+    engine: Arc<Engine>,
+    changes: Changes,
+}
+
+impl MigrationService {
+    #[must_use]
+    pub fn new(engine: Arc<Engine>, changes: Changes) -> Self {
+        Self { engine, changes }
+    }
+
+    /// Describes the databases and the migration, for a source of the given time.
+    ///
+    /// # Errors
+    /// When the cluster does not answer.
+    pub fn status(&self, as_of_ns: Option<i64>) -> Result<Status, FeedError> {
+        self.changes.catch_up_for_change()?;
+        let as_of_ns = self.source_time(as_of_ns);
+        Ok(self
+            .engine
+            .with_schema(|schema| status::describe(schema, as_of_ns)))
+    }
+
+    /// Opens a migration unless one is open, and makes the schema follow the source's.
+    ///
+    /// # Errors
+    /// When the source would undo earlier work, or a change is refused.
+    pub fn sync(&self, request: &SyncRequest) -> Result<SyncResponse, FeedError> {
+        self.changes.catch_up_for_change()?;
+        let as_of_ns = self.source_time(request.as_of_ns.filter(|_| !request.is_forced));
+        self.engine
+            .with_schema(|schema| source::check(schema, request, as_of_ns))
+            .map_err(|refusal| FeedError::Refused(refusal.to_string()))?;
+        self.step(MigrationStep::Open {
+            source_marks: request.source_marks.clone(),
+            forgets_users: request.is_forced,
+        })?;
+        let mut run = None;
+        if request.is_run {
+            self.step(MigrationStep::BeginRun { as_of_ns })?;
+            run = self
+                .engine
+                .with_schema(|schema| schema.open_migration().map(|open| open.last_run))?;
+        }
+        let links = self
+            .engine
+            .with_schema(|schema| links(schema, request, as_of_ns, run))?;
+        for (database, link) in links {
+            self.step(MigrationStep::Link { database, link })?;
+        }
+        if request.users.is_some() {
+            self.step(MigrationStep::SyncUsers { as_of_ns })?;
+        }
+        let plan = self.converge(|schema, has_client_points| {
+            let mut plan = databases::plan(schema, request, as_of_ns, has_client_points)?;
+            if let Some(source) = request.users.as_ref().filter(|_| plan.changes.is_empty()) {
+                users::plan(schema, source, as_of_ns, &mut plan)?;
+            }
+            Ok(plan)
+        })?;
+        Ok(SyncResponse {
+            run,
+            notes: plan.notes,
+            problems: plan.problems,
+        })
+    }
+
+    /// Creates [`COPY_USER`], or sets its password.
+    ///
+    /// # Errors
+    /// When no migration is open, or the cluster cannot agree on the change.
+    pub fn set_copy_password(&self, password: &str) -> Result<(), FeedError> {
+        let hash = auth::hash(password).map_err(FeedError::Refused)?;
+        let converged = self.converge(|schema, _| {
+            let (name, hash) = (COPY_USER.to_string(), hash.clone());
+            let change = match schema.user(COPY_USER) {
+                Err(_) => Some(Change::CreateUser {
+                    name,
+                    hash,
+                    admin: false,
+                }),
+                // A user that a client has created may have privileges.
+                Ok(user) if user.admin || !user.privileges.is_empty() => {
+                    Some(Change::DropUser { name })
+                }
+                Ok(user) if user.hash != hash => Some(Change::SetPassword {
+                    name,
+                    hash,
+                    instead_of: None,
+                }),
+                Ok(_) => None,
+            };
+            Ok(Plan {
+                changes: change.into_iter().collect(),
+                ..Plan::default()
+            })
+        });
+        converged.map(drop)
+    }
+
+    /// The reasons why the node may not hold the old server's final state yet.
+    ///
+    /// # Errors
+    /// When no migration is open, or a file cannot be read.
+    pub fn obstacles(&self) -> Result<Vec<String>, FeedError> {
+        self.changes.catch_up_for_change()?;
+        let (mut obstacles, mut scopes) = (Vec::new(), Vec::new());
+        self.engine.with_schema(|schema| {
+            let migration = schema.open_migration()?;
+            let mut runs = migration
+                .databases
+                .values()
+                .filter_map(|database| database.link.as_ref()?.run);
+            let has_final_run = runs.any(|run| run.is_from_directory);
+            for database in schema.databases.values() {
+                let Some(link) = migration.live_link(&database.name) else {
+                    continue;
+                };
+                let Some(run) = link.run.filter(|run| run.is_verified) else {
+                    obstacles.push(format!(
+                        "the last run has not copied and verified all of {:?}",
+                        database.name
+                    ));
+                    continue;
+                };
+                if run.is_partial && link.was_selected_whole {
+                    let name = &database.name;
+                    obstacles.push(format!(
+                        "the last run has copied only some policies or times of {name:?}"
+                    ));
+                }
+                if has_final_run && !run.is_from_directory {
+                    obstacles.push(format!(
+                        "the run from the data directory has left out {:?}",
+                        database.name
+                    ));
+                }
+                scopes.extend(database.policies.iter().map(|policy| Scope {
+                    database: database.name.clone(),
+                    policy: policy.name.clone(),
+                    time: (i64::MIN, i64::MAX),
+                    source: Some(run.version),
+                }));
+            }
+            Ok::<_, StorageError>(())
+        })?;
+        for scope in scopes {
+            if self.engine.has_later_copies(&scope)? {
+                obstacles.push(format!(
+                    "InfluxDB has taken writes to {:?}.{:?} after the source of the last run was made",
+                    scope.database, scope.policy
+                ));
+            }
+        }
+        Ok(obstacles)
+    }
+
+    /// Removes what only the migration needed, and closes it.
+    ///
+    /// # Errors
+    /// When no migration is open, or the cluster cannot agree on a change.
+    pub fn close(&self, is_finished: bool) -> Result<(), FeedError> {
+        self.changes.catch_up_for_change()?;
+        self.converge(|schema, has_client_points| {
+            let mut plan = databases::plan_closing(schema, has_client_points)?;
+            let name = COPY_USER.to_string();
+            plan.changes.extend(
+                schema
+                    .user(COPY_USER)
+                    .ok()
+                    .map(|_| Change::DropUser { name }),
+            );
+            Ok(plan)
+        })?;
+        self.step(MigrationStep::Close { is_finished })
+    }
+
+    /// Takes a step on all nodes.
+    ///
+    /// # Errors
+    /// When it conflicts with the state of the migration, or the cluster cannot agree on it.
+    pub fn step(&self, step: MigrationStep) -> Result<(), FeedError> {
+        self.changes.make(&Change::Migration(step))
+    }
+
+    /// The time of a source, which cannot be in the future; `None` stands for now.
+    fn source_time(&self, as_of_ns: Option<i64>) -> i64 {
+        // Copies get their versions from this clock, which may be ahead of the wall clock.
+        let now_ns = self.engine.next_version().time_ns();
+        as_of_ns.map_or(now_ns, |as_of_ns| as_of_ns.min(now_ns))
+    }
+
+    /// Carries out plans until one has no changes, and returns that one.
+    fn converge(
+        &self,
+        plan: impl Fn(&Schema, databases::ClientPoints<'_>) -> Result<Plan, StorageError>,
+    ) -> Result<Plan, FeedError> {
+        let revision =
+            |schema: &Schema| schema.open_migration().map(|migration| migration.revision);
+        for _ in 0..PLANS_MAX {
+            let (planned_at, mut plan) = self.engine.with_schema(|schema| {
+                let has_client_points =
+                    |database: &str, policy: &str| schema.has_client_points(database, policy);
+                Ok::<_, StorageError>((revision(schema)?, plan(schema, &has_client_points)?))
+            })?;
+            if plan.changes.is_empty() {
+                return Ok(plan);
+            }
+            let applied = plan.changes.drain(..).try_for_each(|change| {
+                let (revision, change) = (planned_at, Box::new(change));
+                self.step(MigrationStep::Apply { revision, change })
+            });
+            if self.engine.with_schema(revision)? == planned_at {
+                applied?;
+            }
+        }
+        Err(StorageError::from(MigrationError::SchemaChanged).into())
+    }
+}
+
+/// The links of the databases of a request, including those that the source no longer has.
+fn links(
+    schema: &Schema,
+    request: &SyncRequest,
+    as_of_ns: i64,
+    run: Option<Version>,
+) -> Result<Vec<(String, SourceLink)>, StorageError> {
+    let migration = schema.open_migration()?;
+    let present = request
+        .databases
+        .iter()
+        .map(|database| (&database.name, Some(database)));
+    let removed = request.removed_databases.iter().map(|name| (name, None));
+    let links = present.chain(removed).filter_map(|(name, source)| {
+        let existing = migration
+            .databases
+            .get(name)
+            .and_then(|database| database.link.clone());
+        let mut link = existing.or_else(|| source.map(|_| SourceLink::default()))?;
+        if !source::is_older(as_of_ns, link.schema_as_of_ns) {
+            link.schema_as_of_ns = link.schema_as_of_ns.max(as_of_ns);
+            link.is_removed = source.is_none();
+            if let Some(queries) =
+                source.map_or(Some(&Vec::new()), |source| source.queries.as_ref())
+            {
+                link.queries.clone_from(queries);
+            }
+        }
+        if let Some(source) = source {
+            link.source_name.clone_from(&source.source_name);
+        }
+        link.was_selected_whole |= !request.is_partial;
+        if let Some(version) = run {
+            link.run = Some(RunRecord {
+                version,
+                as_of_ns,
+                is_verified: false,
+                is_partial: request.is_partial,
+                is_from_directory: request.is_from_directory,
+            });
+        }
+        Some((name.clone(), link))
+    });
+    Ok(links.collect())
+}

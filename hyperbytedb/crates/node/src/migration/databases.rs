@@ -1,0 +1,311 @@
+//! Plans the changes that make databases, policies and subscriptions follow the old server. Pure.
+//!
+//! Only objects that the migration has created are changed or dropped. A plan covers what can be decided from the
+//! present schema: the policies of a new database follow in the next one.
+
+use influxql::format_duration;
+use storage::migration::{MigratedDatabase, MigratedPolicy, Ownership};
+use storage::{Change, Database, Policy, PolicyChange, Schema, StorageError, Version};
+
+use super::Plan;
+use super::protocol::{SourceDatabase, SyncRequest};
+use super::source::is_older;
+
+/// Returns true if clients may have written into a policy of a database.
+pub type ClientPoints<'a> = &'a dyn Fn(&str, &str) -> bool;
+
+/// # Errors
+/// When no migration is open, or the options of a policy are invalid.
+pub fn plan(
+    schema: &Schema,
+    request: &SyncRequest,
+    as_of_ns: i64,
+    has_client_points: ClientPoints<'_>,
+) -> Result<Plan, StorageError> {
+    let migration = schema.open_migration()?;
+    let mut plan = Plan::default();
+    let removed = request.removed_databases.iter().map(|name| SourceDatabase {
+        name: name.clone(),
+        ..SourceDatabase::default()
+    });
+    for source in request.databases.iter().cloned().chain(removed) {
+        let Some(record) = migration.databases.get(&source.name) else {
+            continue;
+        };
+        let link = migration.live_link(&source.name);
+        let Some(link) = link.filter(|link| !is_older(as_of_ns, link.schema_as_of_ns)) else {
+            continue;
+        };
+        let Some(database) = schema.databases.get(&source.name) else {
+            plan.changes
+                .extend((!link.is_removed).then(|| create_database(&source, record)));
+            continue;
+        };
+        let planner = DatabasePlanner {
+            schema,
+            request,
+            source: &source,
+            record,
+            database,
+            has_client_points,
+        };
+        if link.is_removed {
+            planner.remove(&mut plan);
+        } else {
+            planner.follow(&mut plan)?;
+        }
+    }
+    Ok(plan)
+}
+
+/// Drops the databases that were only kept for the deletes of clients.
+///
+/// # Errors
+/// When no migration is open.
+pub fn plan_closing(
+    schema: &Schema,
+    has_client_points: ClientPoints<'_>,
+) -> Result<Plan, StorageError> {
+    let migration = schema.open_migration()?;
+    let removed = schema.databases.values().filter(|database| {
+        let record = migration.databases.get(&database.name);
+        migration
+            .live_link(&database.name)
+            .is_some_and(|link| link.is_removed)
+            && record.is_some_and(|record| !is_used_by_clients(database, record, has_client_points))
+    });
+    let changes = removed.map(|database| Change::DropDatabase {
+        name: database.name.clone(),
+    });
+    Ok(Plan {
+        changes: changes.collect(),
+        ..Plan::default()
+    })
+}
+
+fn is_used_by_clients(
+    database: &Database,
+    record: &MigratedDatabase,
+    has_client_points: ClientPoints<'_>,
+) -> bool {
+    let mut policies = database.policies.iter();
+    record.ownership != Ownership::Migration
+        || policies.any(|policy| has_client_points(&database.name, &policy.name))
+}
+
+fn create_database(source: &SourceDatabase, record: &MigratedDatabase) -> Change {
+    let policies = source.policies.iter().filter(|(name, _)| {
+        let policy = record.policies.get(name);
+        policy.is_none_or(|policy| policy.ownership != Ownership::Dropped)
+    });
+    // The first policy of a database is its default.
+    let first = policies.min_by_key(|(name, _)| *name != source.default_policy);
+    Change::CreateDatabase {
+        name: source.name.clone(),
+        policy: first.cloned(),
+    }
+}
+
+/// A duration for people.
+#[must_use]
+pub fn describe_duration(duration_ns: i64) -> String {
+    match duration_ns {
+        0 => "INF".to_string(),
+        _ => format_duration(duration_ns),
+    }
+}
+
+struct DatabasePlanner<'a> {
+    schema: &'a Schema,
+    request: &'a SyncRequest,
+    source: &'a SourceDatabase,
+    record: &'a MigratedDatabase,
+    database: &'a Database,
+    has_client_points: ClientPoints<'a>,
+}
+
+impl DatabasePlanner<'_> {
+    fn policy_record(&self, name: &str) -> MigratedPolicy {
+        self.record.policies.get(name).cloned().unwrap_or_default()
+    }
+
+    fn is_selected(&self, policy: &str) -> bool {
+        self.request
+            .policy
+            .as_deref()
+            .is_none_or(|selected| selected == policy)
+    }
+
+    /// The old server has dropped the database.
+    fn remove(&self, plan: &mut Plan) {
+        let name = &self.database.name;
+        if is_used_by_clients(self.database, self.record, self.has_client_points) {
+            plan.notes.push(format!(
+                "InfluxDB no longer has the database {name:?}; it stays here with what clients have written"
+            ));
+        } else if self.request.policy.is_none() && !self.has_client_deletes() {
+            return plan
+                .changes
+                .push(Change::DropDatabase { name: name.clone() });
+        }
+        self.drop_policies(Some(&self.database.default_policy), plan);
+        self.follow_subscriptions(plan);
+    }
+
+    /// Their tombstones would go with the database, and are needed if the old server creates it again.
+    fn has_client_deletes(&self) -> bool {
+        let mut stones = self.schema.tombstones(self.database.stored_name()).iter();
+        stones.any(|stone| stone.tombstone.floor == Version::ZERO)
+    }
+
+    fn follow(&self, plan: &mut Plan) -> Result<(), StorageError> {
+        let before = plan.changes.len();
+        for (name, options) in &self.source.policies {
+            self.follow_policy(name, options, plan)?;
+        }
+        self.drop_policies(None, plan);
+        if plan.changes.len() == before {
+            self.follow_default_policy(plan);
+            self.follow_subscriptions(plan);
+        }
+        Ok(())
+    }
+
+    fn follow_policy(
+        &self,
+        name: &str,
+        source: &PolicyChange,
+        plan: &mut Plan,
+    ) -> Result<(), StorageError> {
+        let (record, database) = (self.policy_record(name), self.database.name.clone());
+        let mut policy = record.edits.over(source);
+        if let Some(duration) = policy.duration_ns.filter(|duration| *duration > 0) {
+            // One may come from a client and the other from the old server.
+            policy.shard_duration_ns = policy.shard_duration_ns.map(|shard| shard.min(duration));
+        }
+        let wanted = Policy::new(name, &policy, Version::ZERO)?;
+        let existing = self
+            .database
+            .policies
+            .iter()
+            .find(|policy| policy.name == name);
+        let name = name.to_string();
+        match (existing, record.ownership) {
+            (_, Ownership::Dropped) => {}
+            (None, _) => plan.changes.push(Change::CreatePolicy { database, name, policy }),
+            (Some(existing), _) if existing.same_as(&wanted) => {}
+            (Some(_), Ownership::Migration) => {
+                // Without a value, ALTER would leave a limit in place.
+                policy.future_limit_ns = Some(wanted.future_limit_ns);
+                policy.past_limit_ns = Some(wanted.past_limit_ns);
+                policy.shard_duration_ns = Some(wanted.shard_duration_ns);
+                plan.changes.push(Change::AlterPolicy { database, name, policy });
+            }
+            (Some(existing), _) if existing.duration_ns != wanted.duration_ns => plan.notes.push(format!(
+                "retention policy {name:?} of {database:?} was created here and keeps its duration of {}; in InfluxDB it \
+                 is {}",
+                describe_duration(existing.duration_ns),
+                describe_duration(wanted.duration_ns)
+            )),
+            (Some(_), _) => {}
+        }
+        Ok(())
+    }
+
+    /// Drops the policies that the old server no longer has.
+    fn drop_policies(&self, except: Option<&str>, plan: &mut Plan) {
+        let database = &self.database.name;
+        for Policy { name, .. } in &self.database.policies {
+            let is_in_source = self
+                .source
+                .policies
+                .iter()
+                .any(|(source, _)| source == name);
+            let is_migrated = self.policy_record(name).ownership == Ownership::Migration;
+            if is_in_source || !is_migrated || !self.is_selected(name) || except == Some(name) {
+                continue;
+            }
+            if (self.has_client_points)(database, name) {
+                plan.notes.push(format!(
+                    "InfluxDB no longer has the retention policy {name:?} of {database:?}; it stays here with what \
+                     clients have written"
+                ));
+            } else {
+                plan.changes.push(Change::DropPolicy {
+                    database: database.clone(),
+                    name: name.clone(),
+                });
+            }
+        }
+    }
+
+    fn follow_default_policy(&self, plan: &mut Plan) {
+        let (wanted, current) = (&self.source.default_policy, &self.database.default_policy);
+        if wanted == current
+            || !self
+                .database
+                .policies
+                .iter()
+                .any(|policy| policy.name == *wanted)
+        {
+            return;
+        }
+        let database = self.database.name.clone();
+        if self.record.follows_default_policy {
+            let policy = PolicyChange {
+                default: true,
+                ..PolicyChange::default()
+            };
+            plan.changes.push(Change::AlterPolicy {
+                database,
+                name: wanted.clone(),
+                policy,
+            });
+        } else {
+            plan.notes.push(format!(
+                "the default retention policy of {database:?} stays {current:?}; in InfluxDB it is {wanted:?}"
+            ));
+        }
+    }
+
+    /// Subscriptions exist from the start, since InfluxDB's subscribers do not see the writes of clients that have
+    /// moved. They get no migrated points, which InfluxDB has delivered itself.
+    fn follow_subscriptions(&self, plan: &mut Plan) {
+        if !self.request.includes_subscriptions {
+            return;
+        }
+        let ownership = |policy: &str, name: &str| {
+            let record = self.policy_record(policy);
+            match record.ownership {
+                Ownership::Dropped => Ownership::Dropped,
+                _ => record.subscriptions.get(name).copied().unwrap_or_default(),
+            }
+        };
+        let (database, existing) = (&self.database.name, &self.database.subscriptions);
+        let outdated = existing.iter().filter(|subscription| {
+            self.is_selected(&subscription.policy)
+                && ownership(&subscription.policy, &subscription.name) == Ownership::Migration
+                && !self.source.subscriptions.contains(subscription)
+        });
+        // If its policy is dropped first, the subscription goes with it.
+        plan.changes.splice(
+            0..0,
+            outdated.map(|subscription| Change::DropSubscription {
+                database: database.clone(),
+                policy: subscription.policy.clone(),
+                name: subscription.name.clone(),
+            }),
+        );
+        let missing = self.source.subscriptions.iter().filter(|wanted| {
+            let mut existing = existing.iter();
+            ownership(&wanted.policy, &wanted.name) != Ownership::Dropped
+                && !existing
+                    .any(|other| (&other.policy, &other.name) == (&wanted.policy, &wanted.name))
+        });
+        plan.changes
+            .extend(missing.map(|subscription| Change::CreateSubscription {
+                database: database.clone(),
+                subscription: subscription.clone(),
+            }));
+    }
+}

@@ -1,0 +1,196 @@
+//! The JSON bodies of `/api/v1/migration/`, which the node and its commands share.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use points::digest::ValueDigest;
+use serde::{Deserialize, Serialize};
+use storage::migration::{OriginDigests, RunRecord, Scope, VerifiedRange};
+use storage::{PolicyChange, Privilege, Subscription, Version};
+
+/// The schema of the old server, as far as it is selected.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct SyncRequest {
+    /// Facts by which the server is recognised, each as `kind:value`.
+    pub source_marks: BTreeSet<String>,
+    /// When the server had this state, in nanoseconds since 1970; `None` if it has it now.
+    pub as_of_ns: Option<i64>,
+    /// Whether points will be copied.
+    pub is_run: bool,
+    /// Whether only some policies or times are selected.
+    pub is_partial: bool,
+    /// Whether the source is a data directory.
+    pub is_from_directory: bool,
+    /// Takes the source for the current state of the right server, whatever speaks against it.
+    pub is_forced: bool,
+    pub databases: Vec<SourceDatabase>,
+    /// Databases here that were copied from one that the server no longer has.
+    pub removed_databases: Vec<String>,
+    /// The only policy that is migrated.
+    pub policy: Option<String>,
+    pub includes_subscriptions: bool,
+    /// `None` leaves the users as they are.
+    pub users: Option<Vec<SourceUser>>,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct SourceDatabase {
+    /// The name here.
+    pub name: String,
+    pub source_name: String,
+    pub default_policy: String,
+    pub policies: Vec<(String, PolicyChange)>,
+    pub subscriptions: Vec<Subscription>,
+    /// The statements that create its continuous queries; `None` keeps those of the last request.
+    pub queries: Option<Vec<String>>,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct SourceUser {
+    pub name: String,
+    /// `None` if the source does not reveal it.
+    pub hash: Option<String>,
+    pub is_admin: bool,
+    /// By the name of the database on the old server.
+    pub privileges: BTreeMap<String, Privilege>,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct SyncResponse {
+    /// The version of the points that the run copies.
+    pub run: Option<Version>,
+    /// Differences that are meant to stay.
+    pub notes: Vec<String>,
+    /// Parts of the schema that could not be migrated.
+    pub problems: Vec<String>,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StatusRequest {
+    /// As [`SyncRequest::as_of_ns`].
+    pub as_of_ns: Option<i64>,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Status {
+    /// When the open or last migration was opened, in nanoseconds since 1970.
+    pub opened_ns: Option<i64>,
+    pub closed_ns: Option<i64>,
+    /// All databases here, and those of the migration that clients have dropped.
+    pub databases: BTreeMap<String, DatabaseStatus>,
+}
+
+impl Status {
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        self.opened_ns.is_some() && self.closed_ns.is_none()
+    }
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct DatabaseStatus {
+    /// Nanoseconds since 1970; `None` if it does not exist.
+    pub created_ns: Option<i64>,
+    /// The name on the old server, if the migration copies into it.
+    pub source_name: Option<String>,
+    /// The version of the source that the request has asked about.
+    pub source_version: Option<Version>,
+    pub run: Option<RunRecord>,
+    pub queries: Vec<String>,
+    pub is_dropped_by_client: bool,
+    pub policies_dropped_by_clients: BTreeSet<String>,
+    pub policies: BTreeMap<String, PolicyStatus>,
+}
+
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub struct PolicyStatus {
+    /// 0 means for ever.
+    pub duration_ns: i64,
+    /// A client has set the duration during the migration.
+    pub has_client_duration: bool,
+}
+
+/// A [`ValueDigest`] with its sum in hexadecimal digits, since JSON has no numbers of 128 bits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Digest {
+    pub values: u64,
+    #[serde(with = "hexadecimal")]
+    pub sum: u128,
+}
+
+impl Digest {
+    #[must_use]
+    pub fn plus(self, other: Self) -> Self {
+        Self {
+            values: self.values + other.values,
+            sum: self.sum.wrapping_add(other.sum),
+        }
+    }
+}
+
+impl From<ValueDigest> for Digest {
+    fn from(ValueDigest { values, sum }: ValueDigest) -> Self {
+        Self { values, sum }
+    }
+}
+
+/// The digests of a measurement, as [`OriginDigests`].
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub struct MeasurementDigests {
+    pub migrated: Digest,
+    pub later_copies: Digest,
+    pub client: Digest,
+}
+
+impl From<OriginDigests> for MeasurementDigests {
+    fn from(digests: OriginDigests) -> Self {
+        Self {
+            migrated: digests.migrated.into(),
+            later_copies: digests.later_copies.into(),
+            client: digests.client.into(),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct SurplusRequest {
+    pub scope: Scope,
+    pub measurement: String,
+    /// The ids of fields, each with the number of its migrated values that the source has.
+    pub matched: Vec<(u64, u64)>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct RecordRequest {
+    pub database: String,
+    pub policy: String,
+    pub range: VerifiedRange,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct CompleteRequest {
+    pub run: Version,
+    pub databases: Vec<String>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct CopyUserRequest {
+    pub password: String,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct CloseRequest {
+    pub is_finished: bool,
+}
+
+mod hexadecimal {
+    use serde::{Deserialize, Deserializer, Serializer, de::Error};
+
+    pub fn serialize<S: Serializer>(sum: &u128, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(&format_args!("{sum:032x}"))
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u128, D::Error> {
+        u128::from_str_radix(&String::deserialize(deserializer)?, 16).map_err(D::Error::custom)
+    }
+}

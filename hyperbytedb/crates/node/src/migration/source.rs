@@ -1,0 +1,129 @@
+//! Decides whether a source may be applied. A run replaces what earlier runs have copied, so an old backup or the wrong
+//! server would destroy data. Pure.
+
+use std::collections::BTreeSet;
+
+use chrono::{DateTime, SecondsFormat};
+use storage::Schema;
+
+use super::protocol::SyncRequest;
+
+/// The time of a backup is only known to the second.
+const PRECISION_NS: i64 = 1_000_000_000;
+
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SourceError {
+    #[error(
+        "the open migration seems to be from another InfluxDB. If this is the same server, add --force. Otherwise \
+         complete that migration first, or abandon it with `hyperbytedb migrate cancel`"
+    )]
+    OtherServer,
+    #[error(
+        "the source is from {given}, but {database:?} was copied as of {applied}, and this would undo what has happened \
+         since: name a newer source, or add --force if this is InfluxDB's current state"
+    )]
+    Older {
+        database: String,
+        given: String,
+        applied: String,
+    },
+    #[error(
+        "the migration of {0:?} is finished, and copying it again would bring back what clients have deleted since: \
+         compare with `hyperbytedb migrate verify`, or add --force to copy it below the data that is here"
+    )]
+    Finished(String),
+    #[error(
+        "{database:?} is being copied from {linked:?}, so it cannot be copied from {given:?}, too"
+    )]
+    OtherDatabase {
+        database: String,
+        linked: String,
+        given: String,
+    },
+    #[error(
+        "database {old:?} was renamed to {new:?}: free the old name with DROP DATABASE, or choose another with --db"
+    )]
+    OldName { old: String, new: String },
+}
+
+pub fn is_older(as_of_ns: i64, applied_ns: i64) -> bool {
+    as_of_ns.saturating_add(PRECISION_NS) < applied_ns
+}
+
+/// # Errors
+/// When the source must not be applied.
+pub fn check(schema: &Schema, request: &SyncRequest, as_of_ns: i64) -> Result<(), SourceError> {
+    let open = schema.open_migration().ok();
+    let link = |name: &str| open?.databases.get(name)?.link.as_ref();
+    for database in &request.databases {
+        let name = &database.name;
+        if let Some(target) = schema
+            .write_target(name, as_of_ns)
+            .ok()
+            .filter(|target| target.name != *name)
+        {
+            return Err(SourceError::OldName {
+                old: name.clone(),
+                new: target.name.clone(),
+            });
+        }
+        if let Some(link) = link(name).filter(|link| link.source_name != database.source_name) {
+            return Err(SourceError::OtherDatabase {
+                database: name.clone(),
+                linked: link.source_name.clone(),
+                given: database.source_name.clone(),
+            });
+        }
+    }
+    let Some(migration) = schema.migration.as_ref().filter(|_| !request.is_forced) else {
+        return Ok(());
+    };
+    if open.is_some() && !is_same_server(&migration.source_marks, &request.source_marks) {
+        return Err(SourceError::OtherServer);
+    }
+    let names = request.databases.iter().map(|database| &database.name);
+    for name in names.chain(&request.removed_databases) {
+        if link(name).is_none() && migration.finished_databases.contains(name) {
+            return Err(SourceError::Finished(name.clone()));
+        }
+        let run = link(name).and_then(|link| link.run);
+        if let Some(run) = run.filter(|run| is_older(as_of_ns, run.as_of_ns)) {
+            let time =
+                |ns| DateTime::from_timestamp_nanos(ns).to_rfc3339_opts(SecondsFormat::Secs, true);
+            return Err(SourceError::Older {
+                database: name.clone(),
+                given: time(as_of_ns),
+                applied: time(run.as_of_ns),
+            });
+        }
+    }
+    Ok(())
+}
+
+/// Files name their server by an id. A URL does not reveal it, so any shared mark counts then, such as a shard.
+fn is_same_server(known: &BTreeSet<String>, given: &BTreeSet<String>) -> bool {
+    let has =
+        |marks: &BTreeSet<String>, kind: &str| marks.iter().any(|mark| mark.starts_with(kind));
+    let mut shared = known.intersection(given);
+    if has(known, "cluster:") && has(given, "cluster:") {
+        return shared.any(|mark| mark.starts_with("cluster:"));
+    }
+    // A server without shards had nothing that could be lost.
+    shared.next().is_some() || !has(known, "shard:")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn server_is_recognised_by_its_id_before_other_marks() {
+        let marks = |text: &str| text.split(' ').map(str::to_string).collect();
+        let is_same = |known, given| is_same_server(&marks(known), &marks(given));
+        assert!(is_same("cluster:1 shard:a", "cluster:1 shard:b"));
+        assert!(!is_same("cluster:1 shard:a", "cluster:2 shard:a"));
+        assert!(is_same("url:x shard:a", "cluster:2 shard:a"));
+        assert!(!is_same("url:x shard:a", "url:y shard:b"));
+        assert!(is_same("url:x", "cluster:2 shard:b"));
+    }
+}

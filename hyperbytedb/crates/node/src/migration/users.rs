@@ -1,0 +1,184 @@
+//! Plans the changes that make users follow the old server, with the statements of clients applied on top. Pure.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+use storage::migration::{MigratedUser, Migration, Ownership};
+use storage::{Change, Privilege, Schema, StorageError, User};
+
+use super::protocol::SourceUser;
+use super::source::is_older;
+use super::{COPY_USER, Plan};
+
+/// # Errors
+/// When no migration is open.
+pub fn plan(
+    schema: &Schema,
+    source: &[SourceUser],
+    as_of_ns: i64,
+    plan: &mut Plan,
+) -> Result<(), StorageError> {
+    let migration = schema.open_migration()?;
+    if is_older(as_of_ns, migration.users_as_of_ns) {
+        plan.notes
+            .push("users stay as an earlier run has taken them from a newer source".to_string());
+        return Ok(());
+    }
+    let existing: HashMap<&str, &User> = schema
+        .users
+        .iter()
+        .map(|user| (user.name.as_str(), user))
+        .collect();
+    // These come last, when all new admins exist.
+    let mut demotions = Vec::new();
+    for source in source.iter().filter(|user| user.name != COPY_USER) {
+        let (name, record) = (
+            &source.name,
+            migration
+                .users
+                .get(&source.name)
+                .cloned()
+                .unwrap_or_default(),
+        );
+        match (existing.get(name.as_str()), record.ownership) {
+            (None, Ownership::Unclaimed | Ownership::Migration) => create(source, &record, plan),
+            (Some(user), Ownership::Migration) => {
+                follow_password(source, &record, plan);
+                follow_privileges(schema, migration, (source, &record, user), plan);
+                let (user_name, privilege) = (name.clone(), Privilege::All);
+                match (user.admin, record.admin.unwrap_or(source.is_admin)) {
+                    (false, true) => plan.changes.push(Change::Grant {
+                        user: user_name,
+                        database: None,
+                        privilege,
+                    }),
+                    (true, false) => demotions.push((
+                        *user,
+                        Change::Revoke {
+                            user: user_name,
+                            database: None,
+                            privilege,
+                        },
+                    )),
+                    _ => {}
+                }
+            }
+            (Some(_), _) => plan.notes.push(format!(
+                "user {name:?} keeps the password and privileges given here"
+            )),
+            (None, _) => plan.notes.push(format!(
+                "user {name:?} was dropped here, and is not created again"
+            )),
+        }
+    }
+    let names: HashSet<&str> = source
+        .iter()
+        .map(|user| user.name.as_str())
+        .chain([COPY_USER])
+        .collect();
+    let dropped = schema.users.iter().filter(|user| {
+        let record = migration.users.get(&user.name);
+        !names.contains(user.name.as_str())
+            && record.is_some_and(|record| record.ownership == Ownership::Migration)
+    });
+    demotions.extend(dropped.map(|user| {
+        (
+            user,
+            Change::DropUser {
+                name: user.name.clone(),
+            },
+        )
+    }));
+    if plan.changes.is_empty() {
+        demote(schema, demotions, plan);
+    }
+    Ok(())
+}
+
+fn create(source: &SourceUser, record: &MigratedUser, plan: &mut Plan) {
+    let Some(hash) = wanted_hash(source, record) else {
+        return plan.problems.push(format!(
+            "user {:?} is missing, because passwords are only in InfluxDB's files: run again with a backup or the data \
+             directory, or add --skip users",
+            source.name
+        ));
+    };
+    plan.changes.push(Change::CreateUser {
+        name: source.name.clone(),
+        hash: hash.clone(),
+        admin: record.admin.unwrap_or(source.is_admin),
+    });
+}
+
+fn wanted_hash<'a>(source: &'a SourceUser, record: &'a MigratedUser) -> Option<&'a String> {
+    let of_client = record.has_client_password.then_some(&record.hash);
+    of_client.or(source.hash.as_ref())
+}
+
+fn follow_password(source: &SourceUser, record: &MigratedUser, plan: &mut Plan) {
+    match wanted_hash(source, record) {
+        Some(hash) if *hash == record.hash => {}
+        Some(hash) => plan.changes.push(Change::SetPassword {
+            name: source.name.clone(),
+            hash: hash.clone(),
+            instead_of: None,
+        }),
+        None => plan.notes.push(format!(
+            "the password of user {:?} is as of the last run from files: a running InfluxDB does not reveal it",
+            source.name
+        )),
+    }
+}
+
+/// Follows the privileges on the databases of the migration, and on those that clients have granted.
+fn follow_privileges(
+    schema: &Schema,
+    migration: &Migration,
+    (source, record, user): (&SourceUser, &MigratedUser, &User),
+    plan: &mut Plan,
+) {
+    let linked = migration
+        .databases
+        .iter()
+        .filter(|(_, database)| database.link.is_some());
+    let databases: BTreeSet<&String> = linked
+        .map(|(name, _)| name)
+        .chain(record.privileges.keys())
+        .collect();
+    for database in databases
+        .into_iter()
+        .filter(|name| schema.databases.contains_key(*name))
+    {
+        let link = migration.live_link(database);
+        let base = link.and_then(|link| source.privileges.get(&link.source_name).copied());
+        let edit = record.privileges.get(database);
+        let wanted = edit
+            .map(|edit| edit.apply(base.unwrap_or(Privilege::None)))
+            .or(base);
+        let current = user.privileges.get(database).copied();
+        // InfluxDB lists a revoked privilege, but an entry here can only be emptied, not removed.
+        if current == wanted || (current, wanted) == (Some(Privilege::None), None) {
+            continue;
+        }
+        plan.changes.push(Change::Grant {
+            user: user.name.clone(),
+            database: Some(database.clone()),
+            privilege: wanted.unwrap_or(Privilege::None),
+        });
+    }
+}
+
+/// Drops users and revokes admin privileges, but leaves one admin: without one, anybody could create the next.
+fn demote(schema: &Schema, demotions: Vec<(&User, Change)>, plan: &mut Plan) {
+    let mut admins = schema.users.iter().filter(|user| user.admin).count();
+    for (user, change) in demotions {
+        if user.admin && admins == 1 {
+            plan.problems.push(format!(
+                "user {:?} is no admin in InfluxDB any more, but is the last one here: create another admin and run again",
+                user.name
+            ));
+            continue;
+        }
+        admins -= usize::from(user.admin);
+        plan.changes.push(change);
+    }
+}

@@ -1,0 +1,290 @@
+//! The record of a migration from another server.
+//!
+//! The result of a migration is the other server's final state, with everything that clients did here applied on top.
+//! For points, versions ensure that (`clock/migrated.rs`). For the schema, this record does: while a migration is open,
+//! every change is noted here in the transaction that makes it. The record thus knows which objects the migration has
+//! created and may update or drop, and what clients have done to them. It is part of the cluster's schema, so it is the
+//! same on all nodes and does not depend on any file of the command.
+
+mod changes;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::change::Change;
+use super::database::PolicyChange;
+use super::record::Privilege;
+use super::transaction::{encode, query_key, with_number};
+use super::{Catalog, CatalogTransaction, FORMAT_MIGRATION, MIGRATION, VERIFIED, decode};
+use crate::clock::Version;
+use crate::clock::migrated::MigrationVersions;
+use crate::error::{MigrationError, Result};
+
+pub(crate) use changes::Author;
+
+/// The open migration, or the last one.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Migration {
+    /// 1 for the first migration.
+    pub number: u32,
+    pub opened: Version,
+    pub closed: Option<Version>,
+    /// Counts the changes of clients, so that a plan from before one of them is not carried out.
+    pub revision: u64,
+    /// The version of the data that the latest run copies.
+    pub last_run: Option<Version>,
+    /// Facts by which the other server is recognised.
+    pub source_marks: BTreeSet<String>,
+    /// By the name here.
+    pub databases: BTreeMap<String, MigratedDatabase>,
+    pub users: BTreeMap<String, MigratedUser>,
+    /// The time of the source that users were last taken from, in nanoseconds since 1970.
+    pub users_as_of_ns: i64,
+    /// The databases of all finished migrations. Copying into one again would bring back points deleted since.
+    pub finished_databases: BTreeSet<String>,
+}
+
+/// Who decides about an object of the schema.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Ownership {
+    /// The migration may create it. If it exists, it was here before, and stays.
+    #[default]
+    Unclaimed,
+    /// The migration has created it, and keeps it equal to the other server's.
+    Migration,
+    /// A client has created it.
+    Client,
+    /// A client has dropped it, so nothing of the other server's comes back, even into a successor.
+    Dropped,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct MigratedDatabase {
+    pub ownership: Ownership,
+    /// `None` if the migration does not copy into it.
+    pub link: Option<SourceLink>,
+    /// Whether the other server decides which policy is the default.
+    pub follows_default_policy: bool,
+    pub policies: BTreeMap<String, MigratedPolicy>,
+}
+
+/// The connection between a database here and one of the other server.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct SourceLink {
+    pub source_name: String,
+    /// The time of the newest source of the schema, in nanoseconds since 1970.
+    pub schema_as_of_ns: i64,
+    /// The statements that create its continuous queries when the migration is finished.
+    pub queries: Vec<String>,
+    /// The other server has dropped the database.
+    pub is_removed: bool,
+    /// Some step has selected all its policies and times.
+    pub was_selected_whole: bool,
+    pub run: Option<RunRecord>,
+}
+
+/// The latest run that has copied into a database.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct RunRecord {
+    pub version: Version,
+    /// The time of its source, in nanoseconds since 1970.
+    pub as_of_ns: i64,
+    /// It has read all of its source, and found all of it here.
+    pub is_verified: bool,
+    /// It has selected only some policies or times.
+    pub is_partial: bool,
+    /// Its source was a data directory, as that of a final run is.
+    pub is_from_directory: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct MigratedPolicy {
+    pub ownership: Ownership,
+    /// The options that clients have set.
+    pub edits: PolicyChange,
+    pub subscriptions: BTreeMap<String, Ownership>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct MigratedUser {
+    pub ownership: Ownership,
+    /// The hash that was last set. A login replaces it in the user's record by a stronger one of the same password.
+    pub hash: String,
+    /// Whether a client has set that hash.
+    pub has_client_password: bool,
+    /// As a client has set it.
+    pub admin: Option<bool>,
+    /// By database.
+    pub privileges: BTreeMap<String, PrivilegeEdit>,
+}
+
+/// The combined effect of the statements of clients on a user's privilege.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PrivilegeEdit {
+    Set(Privilege),
+    Revoke(Privilege),
+}
+
+/// A step of a migration that all nodes take.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MigrationStep {
+    /// Opens a migration unless one is open.
+    Open {
+        source_marks: BTreeSet<String>,
+        /// Lets it create users again that earlier migrations have handed over.
+        forgets_users: bool,
+    },
+    /// Assigns the version of a run whose source is from this time.
+    BeginRun {
+        as_of_ns: i64,
+    },
+    Link {
+        database: String,
+        link: SourceLink,
+    },
+    /// Records the time of the source that users are taken from.
+    SyncUsers {
+        as_of_ns: i64,
+    },
+    /// Changes the schema on behalf of the other server, unless a client has changed it since `revision`.
+    Apply {
+        revision: u64,
+        change: Box<Change>,
+    },
+    /// Removes what was copied into a range of time before a run. Nanoseconds, both ends included.
+    Replace {
+        database: String,
+        policy: String,
+        time: (i64, i64),
+        run: Version,
+    },
+    /// Records that a run has verified these databases.
+    Verified {
+        run: Version,
+        databases: Vec<String>,
+    },
+    Close {
+        is_finished: bool,
+    },
+}
+
+/// A range of time that a run has copied and verified on this node. It only saves work, so each node keeps its own.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VerifiedRange {
+    /// Nanoseconds, both ends included.
+    pub time: (i64, i64),
+    pub run: Version,
+    /// Identifies what the other server held.
+    pub fingerprint: String,
+    /// The result, in the encoding of the command.
+    pub summary: String,
+}
+
+impl Migration {
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        self.closed.is_none()
+    }
+
+    #[must_use]
+    pub fn versions(&self) -> MigrationVersions {
+        MigrationVersions::new(self.number, self.opened)
+    }
+
+    /// Returns true if its data may still arrive: it is open, or not all nodes have everything from before its end.
+    pub(crate) fn needs_tombstones(&self, purged_below: Version) -> bool {
+        self.closed.is_none_or(|closed| closed >= purged_below)
+    }
+
+    /// The link of a database, unless a client has dropped the database.
+    #[must_use]
+    pub fn live_link(&self, database: &str) -> Option<&SourceLink> {
+        let record = self.databases.get(database)?;
+        let link = record.link.as_ref();
+        link.filter(|_| record.ownership != Ownership::Dropped)
+    }
+
+    /// Returns true if a client has dropped a policy or its database.
+    #[must_use]
+    pub fn is_dropped(&self, database: &str, policy: &str) -> bool {
+        self.databases.get(database).is_some_and(|record| {
+            let policy = record.policies.get(policy);
+            record.ownership == Ownership::Dropped
+                || policy.is_some_and(|policy| policy.ownership == Ownership::Dropped)
+        })
+    }
+
+    /// The link by which points are copied into a policy.
+    pub(crate) fn source_link(&self, database: &str, policy: &str) -> Result<&SourceLink> {
+        if self.is_dropped(database, policy) {
+            return Err(MigrationError::DroppedByClient(format!("{database:?}.{policy:?}")).into());
+        }
+        let link = self.live_link(database);
+        link.ok_or_else(|| MigrationError::NotLinked(database.to_string()).into())
+    }
+
+    /// Checks that a run is the latest one of a database.
+    pub(crate) fn check_run(&self, database: &str, run: Version) -> Result<()> {
+        let latest = self.live_link(database).and_then(|link| link.run);
+        if latest.is_some_and(|latest| latest.version == run) {
+            return Ok(());
+        }
+        Err(MigrationError::LaterRun(database.to_string()).into())
+    }
+}
+
+fn verified_key((database, policy): (&str, &str), created: Version, start: i64) -> Vec<u8> {
+    let key = with_number(query_key(VERIFIED, database, policy), created.0);
+    with_number(key, start.cast_unsigned())
+}
+
+impl CatalogTransaction {
+    pub fn migration(&mut self, migration: Option<&Migration>) {
+        let Some(migration) = migration else {
+            return self.batch.delete([MIGRATION]);
+        };
+        self.batch.put([MIGRATION], encode(migration));
+        self.format = self.format.max(FORMAT_MIGRATION);
+    }
+
+    /// `created` is the version of the policy, which tells it from a dropped predecessor.
+    pub fn verified_range(&mut self, names: (&str, &str), created: Version, range: &VerifiedRange) {
+        self.batch
+            .put(verified_key(names, created, range.time.0), encode(range));
+    }
+
+    pub fn remove_verified_ranges(&mut self) {
+        self.remove_prefix(&[VERIFIED]);
+    }
+}
+
+impl Catalog {
+    /// # Errors
+    /// When the record cannot be read.
+    pub fn migration(&self) -> Result<Option<Migration>> {
+        let record = self.kv.get(&[MIGRATION])?;
+        record
+            .map(|value| decode("the migration", &value))
+            .transpose()
+    }
+
+    /// The verified range of a policy that starts at a time.
+    ///
+    /// # Errors
+    /// When the record cannot be read.
+    pub fn verified_range(
+        &self,
+        names: (&str, &str),
+        created: Version,
+        start: i64,
+    ) -> Result<Option<VerifiedRange>> {
+        let record = self.kv.get(&verified_key(names, created, start))?;
+        record
+            .map(|value| decode("a verified shard", &value))
+            .transpose()
+    }
+}

@@ -1,0 +1,251 @@
+//! The effect of schema changes on the record of a migration. Pure.
+
+use super::{MigratedDatabase, MigratedPolicy, MigratedUser, Migration, Ownership, PrivilegeEdit};
+use crate::catalog::change::Change;
+use crate::catalog::database::{DEFAULT_POLICY, PolicyChange};
+use crate::catalog::record::Privilege;
+use crate::error::{MigrationError, Result};
+
+/// Who makes a change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Author {
+    Client,
+    /// The migration, following a plan made at this revision.
+    Migration {
+        revision: u64,
+    },
+}
+
+impl Ownership {
+    fn create_by_client(&mut self) {
+        if *self != Ownership::Dropped {
+            *self = Ownership::Client;
+        }
+    }
+}
+
+impl PrivilegeEdit {
+    /// The privilege that results from the other server's.
+    #[must_use]
+    pub fn apply(self, source: Privilege) -> Privilege {
+        match self {
+            PrivilegeEdit::Set(privilege) => privilege,
+            PrivilegeEdit::Revoke(revoked) => source.without(revoked),
+        }
+    }
+
+    fn then_revoke(self, revoked: Privilege) -> Self {
+        match self {
+            PrivilegeEdit::Set(privilege) => PrivilegeEdit::Set(privilege.without(revoked)),
+            PrivilegeEdit::Revoke(before) if before == revoked => self,
+            PrivilegeEdit::Revoke(_) => PrivilegeEdit::Revoke(Privilege::All),
+        }
+    }
+}
+
+impl PolicyChange {
+    /// These options, with those of `base` where none is given.
+    #[must_use]
+    pub fn over(&self, base: &PolicyChange) -> PolicyChange {
+        PolicyChange {
+            duration_ns: self.duration_ns.or(base.duration_ns),
+            shard_duration_ns: self.shard_duration_ns.or(base.shard_duration_ns),
+            future_limit_ns: self.future_limit_ns.or(base.future_limit_ns),
+            past_limit_ns: self.past_limit_ns.or(base.past_limit_ns),
+            replication: self.replication.or(base.replication),
+            ..PolicyChange::default()
+        }
+    }
+}
+
+impl Migration {
+    /// The record after a change; `None` if the change leaves it as it is.
+    ///
+    /// # Errors
+    /// When the change must not be made now.
+    pub(crate) fn after(&self, change: &Change, author: Author) -> Result<Option<Migration>> {
+        let mut next = self.clone();
+        match author {
+            Author::Client => next.record_client_change(change)?,
+            Author::Migration { revision } if revision == self.revision => {
+                next.record_planned_change(change);
+            }
+            Author::Migration { .. } => return Err(MigrationError::SchemaChanged.into()),
+        }
+        if next == *self {
+            return Ok(None);
+        }
+        next.revision += u64::from(author == Author::Client);
+        Ok(Some(next))
+    }
+
+    fn database(&mut self, name: &str) -> &mut MigratedDatabase {
+        self.databases.entry(name.to_string()).or_default()
+    }
+
+    fn policy(&mut self, database: &str, name: &str) -> &mut MigratedPolicy {
+        let policies = &mut self.database(database).policies;
+        policies.entry(name.to_string()).or_default()
+    }
+
+    fn subscription(&mut self, database: &str, policy: &str, name: &str) -> &mut Ownership {
+        let subscriptions = &mut self.policy(database, policy).subscriptions;
+        subscriptions.entry(name.to_string()).or_default()
+    }
+
+    fn user(&mut self, name: &str) -> &mut MigratedUser {
+        self.users.entry(name.to_string()).or_default()
+    }
+
+    fn record_client_change(&mut self, change: &Change) -> Result<()> {
+        match change {
+            Change::CreateDatabase { name, .. } => self.database(name).ownership.create_by_client(),
+            Change::DropDatabase { name } => {
+                self.database(name).ownership = Ownership::Dropped;
+                for user in self.users.values_mut() {
+                    user.privileges.remove(name);
+                }
+            }
+            Change::CreatePolicy {
+                database,
+                name,
+                policy,
+            } => {
+                self.policy(database, name).ownership.create_by_client();
+                self.database(database).follows_default_policy &= !policy.default;
+            }
+            Change::AlterPolicy {
+                database,
+                name,
+                policy,
+            } => {
+                let edits = &mut self.policy(database, name).edits;
+                *edits = policy.over(edits);
+                self.database(database).follows_default_policy &= !policy.default;
+            }
+            Change::DropPolicy { database, name } => {
+                self.policy(database, name).ownership = Ownership::Dropped;
+            }
+            Change::CreateSubscription {
+                database,
+                subscription,
+            } => {
+                *self.subscription(database, &subscription.policy, &subscription.name) =
+                    Ownership::Client;
+            }
+            Change::DropSubscription {
+                database,
+                policy,
+                name,
+            } => {
+                *self.subscription(database, policy, name) = Ownership::Dropped;
+            }
+            Change::RenameDatabase(name) => {
+                self.check_rename(&name.from)?;
+                self.check_rename(&name.to)?;
+            }
+            Change::RenameMeasurement(rename) => self.check_rename(&rename.database)?,
+            _ => self.record_client_user_change(change),
+        }
+        Ok(())
+    }
+
+    /// The other server keeps using the old name, for deletes as well as for points.
+    fn check_rename(&self, database: &str) -> Result<()> {
+        match self.live_link(database) {
+            Some(_) => Err(MigrationError::Rename(database.to_string()).into()),
+            None => Ok(()),
+        }
+    }
+
+    fn record_client_user_change(&mut self, change: &Change) {
+        let reset = |ownership| MigratedUser {
+            ownership,
+            ..MigratedUser::default()
+        };
+        match change {
+            Change::CreateUser { name, .. } => *self.user(name) = reset(Ownership::Client),
+            Change::DropUser { name } => *self.user(name) = reset(Ownership::Dropped),
+            // With `instead_of`, a login replaces the hash and not the password.
+            Change::SetPassword {
+                name,
+                hash,
+                instead_of: None,
+            } => {
+                let user = self.user(name);
+                user.hash.clone_from(hash);
+                user.has_client_password = true;
+            }
+            Change::Grant {
+                user,
+                database: None,
+                ..
+            } => self.user(user).admin = Some(true),
+            Change::Revoke {
+                user,
+                database: None,
+                ..
+            } => self.user(user).admin = Some(false),
+            Change::Grant {
+                user,
+                database: Some(database),
+                privilege,
+            } => {
+                let edits = &mut self.user(user).privileges;
+                edits.insert(database.clone(), PrivilegeEdit::Set(*privilege));
+            }
+            Change::Revoke {
+                user,
+                database: Some(database),
+                privilege,
+            } => {
+                let edit = self.user(user).privileges.entry(database.clone());
+                edit.and_modify(|edit| *edit = edit.then_revoke(*privilege))
+                    .or_insert(PrivilegeEdit::Revoke(*privilege));
+            }
+            _ => {}
+        }
+    }
+
+    fn record_planned_change(&mut self, change: &Change) {
+        match change {
+            Change::CreateDatabase { name, policy } => {
+                let database = self.database(name);
+                database.ownership = Ownership::Migration;
+                database.follows_default_policy = true;
+                let policy = policy.as_ref().map_or(DEFAULT_POLICY, |(name, _)| name);
+                let policy = self.policy(name, policy);
+                if policy.ownership != Ownership::Dropped {
+                    policy.ownership = Ownership::Migration;
+                }
+            }
+            // What clients did to it stays on record, in case the other server creates it again.
+            Change::DropDatabase { name } => {
+                let database = self.database(name);
+                database.ownership = Ownership::Unclaimed;
+                database.link = None;
+                database.follows_default_policy = false;
+                let policies = database.policies.values_mut();
+                for policy in policies.filter(|policy| policy.ownership != Ownership::Dropped) {
+                    policy.ownership = Ownership::Unclaimed;
+                }
+            }
+            Change::CreatePolicy { database, name, .. } => {
+                self.policy(database, name).ownership = Ownership::Migration;
+            }
+            Change::CreateSubscription {
+                database,
+                subscription,
+            } => {
+                *self.subscription(database, &subscription.policy, &subscription.name) =
+                    Ownership::Migration;
+            }
+            Change::CreateUser { name, hash, .. } | Change::SetPassword { name, hash, .. } => {
+                let user = self.user(name);
+                user.ownership = Ownership::Migration;
+                user.hash.clone_from(hash);
+            }
+            _ => {}
+        }
+    }
+}

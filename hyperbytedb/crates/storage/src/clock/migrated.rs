@@ -1,0 +1,125 @@
+//! The versions of data that a migration copies from another server.
+//!
+//! Whatever clients do on this node must win over the other server's data, whichever arrives first. So that data gets
+//! versions below those of any client, and the ordinary rule decides: the highest version wins, and a tombstone hides
+//! lower ones. The versions come from a band that a clock would issue in 1971, a year that no machine resets to.
+//!
+//! Each migration has its own range in the band, below those of earlier migrations, whose data it must not replace.
+//! Within a range, versions follow the time at which the other server held the data. A backup therefore replaces the
+//! copies of writes that arrived before it was taken, and leaves later ones alone.
+
+use super::{COUNTER_BITS, NODE_BITS, Version};
+
+const BAND_START: u64 = 1 << 57;
+const BAND_END: u64 = 1 << 58;
+const RANGE_LENGTH: u64 = 1 << 40;
+/// Orders copies that arrive within one millisecond. The remaining bits last for two years.
+const TICK_BITS: u32 = 4;
+/// The start of a range is left to sources from before the migration was opened, one version for each run.
+const EARLY_RUNS: u64 = 1 << 20;
+
+impl Version {
+    /// Returns true for the version of data that some migration has copied.
+    #[must_use]
+    pub fn is_migrated(self) -> bool {
+        (BAND_START..BAND_END).contains(&self.0)
+    }
+
+    /// Lower than the version of any client, and higher than all migrated ones.
+    pub(crate) const ABOVE_MIGRATED: Version = Version(BAND_END);
+}
+
+/// The versions of one migration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct MigrationVersions {
+    pub first: Version,
+    /// Excluded.
+    pub end: Version,
+    opened_ms: u64,
+}
+
+impl MigrationVersions {
+    /// The number of migrations that the band has room for.
+    pub(crate) const COUNT_MAX: u32 = ((BAND_END - BAND_START) / RANGE_LENGTH) as u32;
+
+    /// The range of a migration. The first one has the number 1.
+    #[must_use]
+    pub(crate) fn new(number: u32, opened: Version) -> Self {
+        let first = BAND_END - u64::from(number.clamp(1, Self::COUNT_MAX)) * RANGE_LENGTH;
+        Self {
+            first: Version(first),
+            end: Version(first + RANGE_LENGTH),
+            opened_ms: opened.millis(),
+        }
+    }
+
+    #[must_use]
+    pub fn contains(&self, version: Version) -> bool {
+        (self.first..self.end).contains(&version)
+    }
+
+    /// The version of a copied write that arrives when the clock issues `now`.
+    #[must_use]
+    pub fn for_copy(&self, now: Version) -> Version {
+        let counter = (now.0 >> NODE_BITS) & ((1 << COUNTER_BITS) - 1);
+        let millis = now.millis().max(self.opened_ms);
+        // Tick 0 belongs to snapshots.
+        self.at(millis, (counter + 1).min((1 << TICK_BITS) - 1))
+    }
+
+    /// The version of the other server's state at a time, in nanoseconds since 1970. It is above the copies that had
+    /// arrived by then.
+    #[must_use]
+    pub fn for_snapshot(&self, time_ns: i64) -> Version {
+        let millis = super::millis(time_ns);
+        if millis < self.opened_ms {
+            return self.first;
+        }
+        self.at(millis + 1, 0)
+    }
+
+    fn at(&self, millis: u64, tick: u64) -> Version {
+        let offset = EARLY_RUNS + ((millis - self.opened_ms) << TICK_BITS) + tick;
+        // Room remains for runs, each of which needs a higher version than the last.
+        Version(self.first.0 + offset.min(RANGE_LENGTH - EARLY_RUNS))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OPENED_MS: u64 = 1_800_000_000_000;
+
+    fn clock(after_ms: u64, counter: u64) -> Version {
+        Version((((OPENED_MS + after_ms) << COUNTER_BITS) + counter) << NODE_BITS)
+    }
+
+    #[test]
+    fn snapshot_is_ordered_among_copies_by_its_time() {
+        let versions = MigrationVersions::new(1, clock(0, 0));
+        let ascending = [
+            versions.for_snapshot(clock(0, 0).time_ns() - 1),
+            versions.for_copy(clock(0, 0)),
+            versions.for_copy(clock(5, 0)),
+            versions.for_copy(clock(5, 4000)),
+            versions.for_snapshot(clock(5, 0).time_ns()),
+            versions.for_copy(clock(6, 1)),
+            versions.for_snapshot(i64::MAX),
+        ];
+        assert!(ascending.is_sorted_by(|a, b| a < b), "{ascending:?}");
+        assert!(ascending.iter().all(|version| versions.contains(*version)));
+    }
+
+    #[test]
+    fn later_migration_has_lower_versions() {
+        let [first, second, last] = [1, 2, MigrationVersions::COUNT_MAX]
+            .map(|number| MigrationVersions::new(number, clock(0, 0)));
+        assert_eq!(
+            (first.end, second.end),
+            (Version::ABOVE_MIGRATED, first.first)
+        );
+        assert!(last.first.is_migrated() && !Version(last.first.0 - 1).is_migrated());
+        assert!(!clock(0, 0).is_migrated());
+    }
+}

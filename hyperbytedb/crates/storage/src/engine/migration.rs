@@ -1,0 +1,109 @@
+//! The engine's methods for verifying a migration. They read files, so they block.
+
+use std::collections::{BTreeMap, HashMap};
+
+use points::Batch;
+
+use crate::catalog::CatalogTransaction;
+use crate::clock::Version;
+use crate::engine::Engine;
+use crate::error::Result;
+use crate::migration::{self, Comparison, Finding, OriginDigests, Scope, VerifiedRange};
+
+impl Engine {
+    /// The digests of the values in a scope, by measurement.
+    ///
+    /// # Errors
+    /// When the policy does not exist, or a file is missing or damaged.
+    pub fn migration_digests(&self, scope: &Scope) -> Result<BTreeMap<String, OriginDigests>> {
+        migration::digests(&self.state, scope)
+    }
+
+    /// Looks up each value of a batch of the other server.
+    ///
+    /// # Errors
+    /// As [`Engine::migration_digests`].
+    pub fn compare_migrated(&self, scope: &Scope, batch: &Batch) -> Result<Comparison> {
+        migration::compare(&self.state, scope, batch)
+    }
+
+    /// Names some fields of a measurement that have more migrated values than comparisons have matched.
+    ///
+    /// # Errors
+    /// As [`Engine::migration_digests`].
+    pub fn migrated_surplus(
+        &self,
+        scope: &Scope,
+        measurement: &str,
+        matched: HashMap<u64, u64>,
+    ) -> Result<Vec<Finding>> {
+        migration::surplus(&self.state, scope, measurement, matched)
+    }
+
+    /// Returns true if the migration has stored values in a scope that are later than its source.
+    ///
+    /// # Errors
+    /// As [`Engine::migration_digests`].
+    pub fn has_later_copies(&self, scope: &Scope) -> Result<bool> {
+        migration::has_later_copies(&self.state, scope)
+    }
+
+    /// Remembers on this node that a range of a policy is verified.
+    ///
+    /// # Errors
+    /// When the run is not the latest one, or the catalog cannot be written.
+    pub fn record_verified(&self, names: (&str, &str), range: &VerifiedRange) -> Result<()> {
+        let _positions = self.state.positions.lock();
+        self.state
+            .schema
+            .read()
+            .open_migration()?
+            .check_run(names.0, range.run)?;
+        let mut changes = CatalogTransaction::default();
+        changes.verified_range(names, self.policy_version(names)?, range);
+        // If a crash loses the record, the range is copied again.
+        self.state.catalog.prepare(changes)
+    }
+
+    /// The record of a verified range, unless the migration has written or removed anything in it since, or a file
+    /// is lost.
+    ///
+    /// # Errors
+    /// As [`Engine::migration_digests`].
+    pub fn verified_range(
+        &self,
+        names: (&str, &str),
+        time: (i64, i64),
+    ) -> Result<Option<VerifiedRange>> {
+        let catalog = &self.state.catalog;
+        let range = catalog.verified_range(names, self.policy_version(names)?, time.0)?;
+        let Some(range) = range.filter(|range| range.time == time) else {
+            return Ok(None);
+        };
+        let schema = self.state.schema.read();
+        let stones = schema.tombstones(schema.database(names.0)?.stored_name());
+        let is_replaced = stones.iter().map(|stone| &stone.tombstone).any(|stone| {
+            stone.is_replacement()
+                && stone.hides_version(range.run)
+                && stone.policy.as_deref() == Some(names.1)
+                && stone.min_time <= time.1
+                && stone.max_time >= time.0
+        });
+        drop(schema);
+        let scope = Scope {
+            database: names.0.to_string(),
+            policy: names.1.to_string(),
+            time,
+            source: Some(range.run),
+        };
+        let is_stale = is_replaced
+            || migration::has_lost_files(&self.state, &scope)?
+            || self.has_later_copies(&scope)?;
+        Ok((!is_stale).then_some(range))
+    }
+
+    fn policy_version(&self, (database, policy): (&str, &str)) -> Result<Version> {
+        let schema = self.state.schema.read();
+        Ok(schema.database(database)?.policy(Some(policy))?.created)
+    }
+}

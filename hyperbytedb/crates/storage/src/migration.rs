@@ -1,0 +1,153 @@
+//! Verification of a migration: whether this node holds what the other server holds, and if not, why.
+//!
+//! Versions tell where each value came from (`clock/migrated.rs`), so a difference that a client has caused is told
+//! from a loss. [`digests`] sums up a range of time by origin, which settles the usual case without moving any points.
+//! Where the sums differ, [`compare`] looks up each value of the other server, and [`surplus`] finds the copied values
+//! that it no longer has. Values are read as they were written, without the casts of `ALTER FIELD`.
+
+mod compare;
+mod digests;
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+pub use crate::catalog::migration::{
+    MigratedDatabase, MigratedPolicy, MigratedUser, Migration, MigrationStep, Ownership,
+    PrivilegeEdit, RunRecord, SourceLink, VerifiedRange,
+};
+pub use crate::clock::migrated::MigrationVersions;
+pub use compare::{Comparison, FieldMatches, Finding, Outcome};
+pub(crate) use compare::{compare, surplus};
+pub use digests::OriginDigests;
+pub(crate) use digests::{digests, has_later_copies};
+
+use crate::anti_entropy::PORTION;
+use crate::catalog::record::ColumnDef;
+use crate::clock::Version;
+use crate::error::Result;
+use crate::read::series_walk::{KeyOf, KeyTest, Portion, SeriesWalk, Walk};
+use crate::state::EngineState;
+use crate::table::Table;
+
+/// The points that are verified together.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Scope {
+    pub database: String,
+    pub policy: String,
+    /// Nanoseconds since 1970, both ends included.
+    pub time: (i64, i64),
+    /// The version of the source that they are compared with; `None` if no migration has copied into the database.
+    pub source: Option<Version>,
+}
+
+/// Where a value came from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ValueOrigin {
+    /// From the other server, no later than the source that is compared.
+    Migrated,
+    /// From the other server, after that source was taken.
+    LaterCopy,
+    /// From a client, or from an earlier migration.
+    Client,
+}
+
+/// The boundaries between the origins of values.
+#[derive(Debug, Clone, Copy)]
+struct Origins(Option<(MigrationVersions, Version)>);
+
+impl Origins {
+    fn new(state: &EngineState, scope: &Scope) -> Self {
+        let schema = state.schema.read();
+        Self(
+            schema
+                .migration
+                .as_ref()
+                .map(Migration::versions)
+                .zip(scope.source),
+        )
+    }
+
+    fn origin(self, version: Version) -> ValueOrigin {
+        match self.0 {
+            Some((range, source)) if range.contains(version) && version <= source => {
+                ValueOrigin::Migrated
+            }
+            Some((range, _)) if range.contains(version) => ValueOrigin::LaterCopy,
+            _ => ValueOrigin::Client,
+        }
+    }
+}
+
+/// The tables of a scope's policy.
+fn tables(state: &EngineState, scope: &Scope) -> Result<Vec<Arc<Table>>> {
+    let schema = state.schema.read();
+    schema
+        .database(&scope.database)?
+        .policy(Some(&scope.policy))?;
+    let mut tables = schema.tables(Some(&scope.database));
+    tables.retain(|table| table.policy() == scope.policy);
+    Ok(tables)
+}
+
+/// Returns true if a file with points of a scope is missing or cut off.
+pub(crate) fn has_lost_files(state: &EngineState, scope: &Scope) -> Result<bool> {
+    let tables = tables(state, scope)?;
+    let files = tables.iter().flat_map(|table| table.files());
+    let mut files =
+        files.filter(|file| file.min_time <= scope.time.1 && file.max_time >= scope.time.0);
+    Ok(files.any(|file| state.data.check_length(&file).is_err()))
+}
+
+/// Visits the rows of a table in files and in memory, series by series.
+fn visit_portions(
+    state: &EngineState,
+    table: &Table,
+    time: (i64, i64),
+    wants: Option<KeyTest<'_>>,
+    visit: &mut dyn FnMut(Portion, &[ColumnDef]),
+) -> Result<()> {
+    let overlaps = |first: i64, last: i64| first <= time.1 && last >= time.0;
+    let inner = table.read();
+    let files = inner
+        .files
+        .iter()
+        .filter(|file| overlaps(file.min_time, file.max_time));
+    let files: Vec<_> = files.cloned().collect();
+    let runs = inner.memtable.runs().iter().chain(&inner.frozen);
+    let runs: Vec<_> = runs
+        .filter(|run| overlaps(run.min_time, run.max_time))
+        .cloned()
+        .collect();
+    if files.is_empty() && runs.is_empty() {
+        return Ok(());
+    }
+    let stones = inner.tombstones.iter().filter(|stone| {
+        files.iter().any(|file| stone.concerns_file(file))
+            || runs.iter().any(|run| stone.concerns_run(run))
+    });
+    let tombstones: Vec<_> = stones.map(|resolved| resolved.stone.clone()).collect();
+    let columns = inner.columns.clone();
+    drop(inner);
+
+    let key = |id| table.read().series.key(id).to_vec();
+    let runs: Vec<_> = runs
+        .iter()
+        .map(|run| (run.rows.as_ref(), &key as KeyOf<'_>))
+        .collect();
+    let mut walk = SeriesWalk::new(Walk {
+        data: &state.data,
+        files: &files,
+        runs: &runs,
+        wants,
+        columns: &columns,
+        tombstones: &tombstones,
+        time,
+        rows_max: PORTION.0,
+        bytes_max: PORTION.1,
+    })?;
+    while let Some(portion) = walk.next_portion()? {
+        visit(portion, &columns);
+    }
+    Ok(())
+}

@@ -1,0 +1,360 @@
+//! Compares the other server's points with this node's, value by value.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow_array::cast::AsArray;
+use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
+use arrow_array::{Array, ArrayRef};
+use points::{Batch, FieldColumn, Values};
+use serde::{Deserialize, Serialize};
+
+use super::{Origins, Scope, ValueOrigin, visit_portions};
+use crate::catalog::record::{ColumnDef, TableName};
+use crate::clock::Version;
+use crate::error::Result;
+use crate::read::series_walk::Portion;
+use crate::rows::{Column, Rows};
+use crate::series::{decode_key, encode_key};
+use crate::state::EngineState;
+use crate::table::Table;
+use crate::table::tombstone::DatabaseTombstone;
+
+/// The number of fields with surplus values that are named.
+const SURPLUS_NAMED: usize = 100;
+
+/// How the two sides differ in a value. The first three are faults of the migration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Outcome {
+    Missing,
+    Different,
+    /// The migration has copied it, and the other server no longer has it.
+    Surplus,
+    ChangedByClient,
+    DeletedByClient,
+    AddedByClient,
+    /// The other server took it after the compared source was made.
+    LaterCopy,
+}
+
+/// The values of a field of a series that have the same outcome.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Finding {
+    /// The series, the field and its type, for people.
+    pub field: String,
+    pub outcome: Outcome,
+    pub values: u64,
+}
+
+/// The number of this node's values of a field of a series that the other server has, too, equal or not.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct FieldMatches {
+    /// A hash of the series and the field.
+    pub id: u64,
+    pub migrated: u64,
+    pub client: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Comparison {
+    pub findings: Vec<Finding>,
+    /// By measurement.
+    pub matches: BTreeMap<String, Vec<FieldMatches>>,
+}
+
+/// A field of a series of the other server, and what was found of it here.
+struct Expected<'a> {
+    rows: &'a points::Table,
+    range: Range<usize>,
+    field: &'a FieldColumn,
+    /// For each row of the range; `None` if it is equal or has no value.
+    outcomes: Vec<Option<Outcome>>,
+    matches: FieldMatches,
+}
+
+/// The fields of a measurement, by the key of their series.
+type ExpectedSeries<'a> = HashMap<Vec<u8>, Vec<Expected<'a>>>;
+
+type Deletes = Vec<Arc<DatabaseTombstone>>;
+
+/// Looks up each value of a batch.
+pub(crate) fn compare(state: &EngineState, scope: &Scope, batch: &Batch) -> Result<Comparison> {
+    let origins = Origins::new(state, scope);
+    let mut comparison = Comparison::default();
+    for (measurement, mut series) in expected_by_measurement(batch) {
+        let (table, deletes) = table_and_deletes(state, scope, measurement)?;
+        let times = series.values().flatten();
+        let times = times.flat_map(|expected| &expected.rows.times[expected.range.clone()]);
+        let time = times.fold((i64::MAX, i64::MIN), |(first, last), time| {
+            (first.min(*time), last.max(*time))
+        });
+        if let Some(table) = table {
+            let keys: HashSet<Vec<u8>> = series.keys().cloned().collect();
+            let wants = |key: &[u8]| keys.contains(key);
+            visit_portions(
+                state,
+                &table,
+                time,
+                Some(&wants),
+                &mut |portion, columns| {
+                    match_portion(&portion, columns, origins, &mut series);
+                },
+            )?;
+        }
+        // Without a migration, any version will do that is older than the deletes.
+        let version = scope.source.unwrap_or(Version(1));
+        let matches = comparison
+            .matches
+            .entry(measurement.to_string())
+            .or_default();
+        for (key, fields) in series {
+            let deletes = deletes
+                .iter()
+                .filter(|stone| stone.filter().matches_key(&key));
+            let deletes: Vec<_> = deletes.collect();
+            for expected in fields {
+                matches.push(expected.matches);
+                let is_deleted = |time| {
+                    let mut deletes = deletes.iter();
+                    deletes.any(|stone| {
+                        stone.hides_at(time, version) && stone.has_field(&expected.field.name)
+                    })
+                };
+                comparison
+                    .findings
+                    .extend(expected.findings(&key, is_deleted));
+            }
+        }
+    }
+    Ok(comparison)
+}
+
+fn expected_by_measurement(batch: &Batch) -> BTreeMap<&str, ExpectedSeries<'_>> {
+    let mut measurements: BTreeMap<&str, ExpectedSeries<'_>> = BTreeMap::new();
+    for rows in &batch.tables {
+        let mut start = 0;
+        for series_rows in rows.series_of_row.chunk_by(|a, b| a == b) {
+            let range = start..start + series_rows.len();
+            start = range.end;
+            let key = encode_key(&rows.series[series_rows[0] as usize]);
+            let fields = rows.fields.iter().map(|field| Expected {
+                rows,
+                range: range.clone(),
+                field,
+                outcomes: range
+                    .clone()
+                    .map(|row| field.is_present(row).then_some(Outcome::Missing))
+                    .collect(),
+                matches: FieldMatches {
+                    id: field_id(&key, &field.name),
+                    ..FieldMatches::default()
+                },
+            });
+            let fields: Vec<_> = fields.collect();
+            let series = measurements.entry(&rows.measurement).or_default();
+            series.entry(key).or_default().extend(fields);
+        }
+    }
+    measurements
+}
+
+/// The table of a measurement if it exists, and the deletes of clients that apply to it.
+fn table_and_deletes(
+    state: &EngineState,
+    scope: &Scope,
+    measurement: &str,
+) -> Result<(Option<Arc<Table>>, Deletes)> {
+    let schema = state.schema.read();
+    let database = schema.database(&scope.database)?;
+    let stored = TableName {
+        database: database.stored_name().to_string(),
+        policy: scope.policy.clone(),
+        measurement: database.measurement_names.stored(measurement).to_string(),
+    };
+    let stones = schema.tombstones(&stored.database).iter();
+    let deletes =
+        stones.filter(|stone| !stone.tombstone.is_replacement() && stone.concerns_table(&stored));
+    Ok((
+        schema.stored_table(&stored).cloned(),
+        deletes.cloned().collect(),
+    ))
+}
+
+fn match_portion(
+    portion: &Portion,
+    columns: &[ColumnDef],
+    origins: Origins,
+    series: &mut ExpectedSeries<'_>,
+) {
+    let rows = &portion.rows;
+    let mut by_name: HashMap<&str, Vec<&Column>> = HashMap::new();
+    for column in &rows.columns {
+        by_name
+            .entry(&columns[column.id as usize].name)
+            .or_default()
+            .push(column);
+    }
+    for (id, range) in rows.by_series() {
+        for expected in series
+            .get_mut(&portion.keys[id as usize])
+            .into_iter()
+            .flatten()
+        {
+            if let Some(columns) = by_name.get(expected.field.name.as_str()) {
+                expected.match_rows(rows, range.clone(), columns, origins);
+            }
+        }
+    }
+}
+
+impl Expected<'_> {
+    /// Looks for its values in some rows of its series. A field has a column for each type.
+    fn match_rows(
+        &mut self,
+        rows: &Rows,
+        range: Range<usize>,
+        columns: &[&Column],
+        origins: Origins,
+    ) {
+        let times = &rows.times[range.clone()];
+        for (source_row, outcome) in self.range.clone().zip(&mut self.outcomes) {
+            let found = times.binary_search(&self.rows.times[source_row]).ok();
+            let Some(row) = found
+                .filter(|_| outcome.is_some())
+                .map(|offset| range.start + offset)
+            else {
+                continue;
+            };
+            let values = columns.iter().filter(|column| column.values.is_valid(row));
+            let values = values.map(|column| (rows.value_version(column, row), &column.values));
+            for (version, _) in values.clone() {
+                match origins.origin(version) {
+                    ValueOrigin::Migrated => self.matches.migrated += 1,
+                    ValueOrigin::Client => self.matches.client += 1,
+                    ValueOrigin::LaterCopy => {}
+                }
+            }
+            let values = values.map(|(version, array)| {
+                (
+                    version,
+                    is_equal(&self.field.values, source_row, array, row),
+                )
+            });
+            *outcome = match values.max() {
+                None => continue,
+                Some((_, true)) => None,
+                Some((version, false)) => match origins.origin(version) {
+                    ValueOrigin::Migrated => Some(Outcome::Different),
+                    ValueOrigin::Client => Some(Outcome::ChangedByClient),
+                    // The digests count all later copies.
+                    ValueOrigin::LaterCopy => None,
+                },
+            };
+        }
+    }
+
+    fn findings(&self, key: &[u8], is_deleted: impl Fn(i64) -> bool) -> Vec<Finding> {
+        let mut counts: BTreeMap<Outcome, u64> = BTreeMap::new();
+        for (row, outcome) in self.range.clone().zip(&self.outcomes) {
+            let outcome = match outcome {
+                None => continue,
+                Some(Outcome::Missing) if is_deleted(self.rows.times[row]) => {
+                    Outcome::DeletedByClient
+                }
+                Some(outcome) => *outcome,
+            };
+            *counts.entry(outcome).or_default() += 1;
+        }
+        let field = (self.field.name.as_str(), self.field.field_type());
+        let finding = |(outcome, values)| Finding {
+            field: describe(&self.rows.measurement, key, field),
+            outcome,
+            values,
+        };
+        counts.into_iter().map(finding).collect()
+    }
+}
+
+fn is_equal(expected: &Values, source_row: usize, array: &ArrayRef, row: usize) -> bool {
+    match expected {
+        Values::Float(values) => array
+            .as_primitive_opt::<Float64Type>()
+            .is_some_and(|array| array.value(row).to_bits() == values[source_row].to_bits()),
+        Values::Integer(values) => array
+            .as_primitive_opt::<Int64Type>()
+            .is_some_and(|array| array.value(row) == values[source_row]),
+        Values::Unsigned(values) => array
+            .as_primitive_opt::<UInt64Type>()
+            .is_some_and(|array| array.value(row) == values[source_row]),
+        Values::Boolean(values) => array
+            .as_boolean_opt()
+            .is_some_and(|array| array.value(row) == values[source_row]),
+        Values::String(strings) => array
+            .as_string_opt::<i32>()
+            .is_some_and(|array| array.value(row).as_bytes() == strings.get(source_row)),
+    }
+}
+
+fn field_id(key: &[u8], field: &str) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    (key, field).hash(&mut hasher);
+    hasher.finish()
+}
+
+fn describe(
+    measurement: &str,
+    key: &[u8],
+    (field, field_type): (&str, points::FieldType),
+) -> String {
+    let tags = decode_key(key).0.into_iter();
+    let tags: String = tags.map(|(key, value)| format!(",{key}={value}")).collect();
+    format!("{measurement}{tags} {field} ({field_type})")
+}
+
+/// Names some fields of a measurement that have more migrated values than [`compare`] has matched, by field id.
+pub(crate) fn surplus(
+    state: &EngineState,
+    scope: &Scope,
+    measurement: &str,
+    mut matched: HashMap<u64, u64>,
+) -> Result<Vec<Finding>> {
+    let origins = Origins::new(state, scope);
+    let Some(table) = table_and_deletes(state, scope, measurement)?.0 else {
+        return Ok(Vec::new());
+    };
+    let mut counts: BTreeMap<String, u64> = BTreeMap::new();
+    visit_portions(state, &table, scope.time, None, &mut |portion, columns| {
+        let rows = &portion.rows;
+        for (id, range) in rows.by_series() {
+            let key = &portion.keys[id as usize];
+            for column in &rows.columns {
+                let is_migrated = |row: &usize| {
+                    column.values.is_valid(*row)
+                        && origins.origin(rows.value_version(column, *row)) == ValueOrigin::Migrated
+                };
+                let stored = range.clone().filter(is_migrated).count() as u64;
+                let ColumnDef {
+                    name, field_type, ..
+                } = &columns[column.id as usize];
+                let mut none = 0;
+                let left = matched.get_mut(&field_id(key, name)).unwrap_or(&mut none);
+                let extra = stored.saturating_sub(*left);
+                *left = left.saturating_sub(stored);
+                if extra > 0 && counts.len() < SURPLUS_NAMED {
+                    *counts
+                        .entry(describe(measurement, key, (name, *field_type)))
+                        .or_default() += extra;
+                }
+            }
+        }
+    })?;
+    let finding = |(field, values)| Finding {
+        field,
+        outcome: Outcome::Surplus,
+        values,
+    };
+    Ok(counts.into_iter().map(finding).collect())
+}

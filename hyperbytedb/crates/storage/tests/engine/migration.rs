@@ -1,0 +1,210 @@
+//! Migrated points stay below everything that clients do, through flushes, compactions and restarts.
+
+use std::collections::BTreeMap;
+
+use storage::migration::{MigrationStep, RunRecord, Scope, SourceLink};
+use storage::{
+    Change, Engine, EngineConfig, MeasurementScope, MigratedWrite, Origin, SeriesPredicate,
+    Version, WriteOptions, WriteRequest,
+};
+
+use crate::common::{Seen, batch, block_on, float, seen, write};
+use crate::formats::copy_of;
+
+const ALWAYS: (i64, i64) = (i64::MIN, i64::MAX);
+
+fn step(engine: &Engine, step: MigrationStep) {
+    engine.change(&Change::Migration(step)).unwrap();
+}
+
+/// Opens a migration unless one is open, and begins a run.
+fn begin_run(engine: &Engine) -> Version {
+    step(
+        engine,
+        MigrationStep::Open {
+            source_marks: Default::default(),
+            forgets_users: false,
+        },
+    );
+    let as_of_ns = engine.next_version().time_ns();
+    step(engine, MigrationStep::BeginRun { as_of_ns });
+    let version = engine.with_schema(|schema| schema.open_migration().unwrap().last_run.unwrap());
+    let link = SourceLink {
+        run: Some(RunRecord {
+            version,
+            as_of_ns,
+            ..RunRecord::default()
+        }),
+        ..SourceLink::default()
+    };
+    step(
+        engine,
+        MigrationStep::Link {
+            database: "db".into(),
+            link,
+        },
+    );
+    version
+}
+
+fn write_migrated(engine: &Engine, points: &Seen, kind: MigratedWrite) {
+    for ((host, time, field), value) in points {
+        let request = WriteRequest {
+            database: "db".into(),
+            policy: None,
+            batch: batch("m", &[(host, *time, &[(field, value.clone())])]),
+            origin: Origin::Imported,
+            returns_stored: false,
+            options: WriteOptions {
+                migrated: Some(kind),
+                ..WriteOptions::default()
+            },
+        };
+        block_on(engine.write(request)).unwrap();
+    }
+}
+
+fn run(engine: &Engine, source: &Seen) -> Version {
+    let run = begin_run(engine);
+    write_migrated(engine, source, MigratedWrite::Run(run));
+    for time in [(i64::MIN, 2), (3, i64::MAX)] {
+        step(
+            engine,
+            MigrationStep::Replace {
+                database: "db".into(),
+                policy: "autogen".into(),
+                time,
+                run,
+            },
+        );
+    }
+    run
+}
+
+/// The values that a reader sees, by the plain names of their fields.
+fn stored(engine: &Engine) -> Seen {
+    let values = seen(engine, "m").into_iter();
+    values
+        .map(|((host, time, field), value)| ((host, time, field.replace(":float", "")), value))
+        .collect()
+}
+
+fn delete(engine: &Engine, host: &str, time: (i64, i64)) {
+    let change = Change::Delete {
+        database: "db".into(),
+        policy: None,
+        measurements: MeasurementScope::One("m".into()),
+        series: SeriesPredicate::Equal("host".into(), host.into()),
+        min_time: time.0,
+        max_time: time.1,
+    };
+    engine.change(&change).unwrap();
+}
+
+fn check_history(seed: u64) {
+    let mut state = seed;
+    let mut random = |limit: u64| {
+        state = state
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
+        (state >> 33) % limit
+    };
+    let directory = tempfile::tempdir().unwrap();
+    let open = || Engine::open(EngineConfig::in_directory(directory.path())).unwrap();
+    let mut engine = open();
+    engine
+        .change(&Change::CreateDatabase {
+            name: "db".into(),
+            policy: None,
+        })
+        .unwrap();
+    let mut source = Seen::new();
+    // What clients have left of each value: `None` after a delete.
+    let mut edits = BTreeMap::new();
+    run(&engine, &source);
+    for number in 0..60 {
+        let (host, field) = (
+            ["a", "b"][random(2) as usize],
+            ["f", "g"][random(2) as usize],
+        );
+        let (time, value) = (random(6).cast_signed(), float(f64::from(number)));
+        let key = (host.to_string(), time, field.to_string());
+        match random(12) {
+            0..=2 => {
+                source.insert(key.clone(), value.clone());
+                write_migrated(&engine, &Seen::from([(key, value)]), MigratedWrite::Copy);
+            }
+            3 => drop(source.insert(key, value)),
+            4 => drop(source.remove(&key)),
+            5 | 6 => {
+                write(
+                    &engine,
+                    batch("m", &[(host, time, &[(field, value.clone())])]),
+                );
+                edits.insert(key, Some(value));
+            }
+            7 => {
+                delete(&engine, host, (time, time));
+                edits.extend(
+                    ["f", "g"].map(|field| ((host.to_string(), time, field.to_string()), None)),
+                );
+            }
+            8 => drop(run(&engine, &source)),
+            9 => engine.flush().unwrap(),
+            10 => engine.compact(None).unwrap(),
+            _ => {
+                drop(engine);
+                engine = open();
+            }
+        }
+    }
+    let last = run(&engine, &source);
+    let scope = Scope {
+        database: "db".into(),
+        policy: "autogen".into(),
+        time: ALWAYS,
+        source: Some(last),
+    };
+    assert!(!engine.has_later_copies(&scope).unwrap(), "seed {seed}");
+    let mut expected = source;
+    expected.retain(|key, _| !edits.contains_key(key));
+    expected.extend(
+        edits
+            .into_iter()
+            .filter_map(|(key, value)| Some((key, value?))),
+    );
+    assert_eq!(stored(&engine), expected, "seed {seed}");
+
+    step(&engine, MigrationStep::Close { is_finished: true });
+    engine.flush().unwrap();
+    engine.compact(None).unwrap();
+    drop(engine);
+    assert_eq!(stored(&open()), expected, "seed {seed}, after the end");
+}
+
+#[test]
+fn random_history_ends_as_source_with_client_changes_on_top() {
+    (1..=12).for_each(check_history);
+}
+
+/// The last version before migrations wrote the fixture, and was killed. A file has the values 1 and 2 of a measurement
+/// that was renamed to `m`, and a tombstone hides the first. The value 3 is only in the WAL.
+#[test]
+fn format_5_directory_keeps_its_delete_which_spares_migrated_points() {
+    let directory = copy_of("format-5");
+    let open = || Engine::open(EngineConfig::in_directory(directory.path())).unwrap();
+    let values = |engine: &Engine| Vec::from_iter(seen(engine, "m").into_values());
+    let engine = open();
+    assert_eq!(values(&engine), [2.0, 3.0].map(float));
+    run(
+        &engine,
+        &[1, 2]
+            .map(|time| (("h".to_string(), time, "v".to_string()), float(9.0)))
+            .into(),
+    );
+    assert_eq!(values(&engine), [9.0, 2.0, 3.0].map(float));
+    drop(engine);
+    assert_eq!(values(&open()), [9.0, 2.0, 3.0].map(float));
+    let catalog = rocksdb::DB::open_default(directory.path().join("meta")).unwrap();
+    assert_eq!(catalog.get(b"v").unwrap().unwrap(), b"6");
+}

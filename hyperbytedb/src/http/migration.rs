@@ -1,0 +1,149 @@
+//! `POST /api/v1/migration/{id}`: the operations of `hyperbytedb migrate` and `hyperbytedb shadow`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use points::columnar::{self, ColumnarOptions};
+use points::line_protocol::Precision;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use storage::migration::{MigrationStep, Scope};
+use storage::{Engine, StorageError};
+
+use super::error::HttpError;
+use super::request::Received;
+use super::{Answer, ping, route};
+use node::migration::MigrationService;
+use node::migration::protocol::{
+    CloseRequest, CompleteRequest, CopyUserRequest, MeasurementDigests, RecordRequest,
+    StatusRequest, SurplusRequest,
+};
+use node::write::WriteError;
+
+/// # Errors
+/// When the operation is unknown, its body is invalid, or it fails.
+pub async fn handle(
+    service: &MigrationService,
+    engine: &Arc<Engine>,
+    request: &mut Received,
+) -> Result<Answer, HttpError> {
+    let operation = route::name_of(request.uri.path()).to_string();
+    let scope = request
+        .parameters
+        .get("scope")
+        .unwrap_or_default()
+        .to_string();
+    let body = request.plain_body().await?;
+    let (service, engine) = (service.clone(), engine.clone());
+    let response = tokio::task::spawn_blocking(move || match operation.as_str() {
+        "compare" => compare(&engine, &parse(scope.as_bytes())?, &body),
+        "digests" | "surplus" | "record" | "recorded" => verify(&engine, &operation, &body),
+        _ => change(&service, &operation, &body),
+    });
+    let response = response.await.map_err(|_| HttpError::Broken)??;
+    Ok(ping::json(StatusCode::OK, &response))
+}
+
+/// The operations that concern the whole cluster.
+fn change(service: &MigrationService, operation: &str, body: &[u8]) -> Result<Value, HttpError> {
+    match operation {
+        "status" => {
+            return Ok(json!(
+                service.status(parse::<StatusRequest>(body)?.as_of_ns)?
+            ));
+        }
+        "sync" => return Ok(json!(service.sync(&parse(body)?)?)),
+        "obstacles" => return Ok(json!(service.obstacles()?)),
+        "copy-user" => service.set_copy_password(&parse::<CopyUserRequest>(body)?.password)?,
+        "replace" => {
+            let Scope {
+                database,
+                policy,
+                time,
+                source,
+            } = parse(body)?;
+            let run = source.ok_or_else(|| {
+                HttpError::Body("source: the version of a run is required".into())
+            })?;
+            service.step(MigrationStep::Replace {
+                database,
+                policy,
+                time,
+                run,
+            })?;
+        }
+        "complete" => {
+            let CompleteRequest { run, databases } = parse(body)?;
+            service.step(MigrationStep::Verified { run, databases })?;
+        }
+        "close" => service.close(parse::<CloseRequest>(body)?.is_finished)?,
+        _ => return Err(HttpError::NotFound),
+    }
+    Ok(Value::Null)
+}
+
+/// The operations that concern the points of this node.
+fn verify(engine: &Engine, operation: &str, body: &[u8]) -> Result<Value, HttpError> {
+    let response = match operation {
+        "digests" => engine.migration_digests(&parse(body)?).map(|digests| {
+            let digests = digests
+                .into_iter()
+                .map(|(name, digests)| (name, digests.into()));
+            json!(digests.collect::<BTreeMap<String, MeasurementDigests>>())
+        }),
+        "surplus" => {
+            let SurplusRequest {
+                scope,
+                measurement,
+                matched,
+            } = parse(body)?;
+            let surplus =
+                engine.migrated_surplus(&scope, &measurement, matched.into_iter().collect());
+            surplus.map(|findings| json!(findings))
+        }
+        "record" => {
+            let RecordRequest {
+                database,
+                policy,
+                range,
+            } = parse(body)?;
+            engine
+                .record_verified((&database, &policy), &range)
+                .map(|()| Value::Null)
+        }
+        _ => {
+            let scope: Scope = parse(body)?;
+            let range = engine.verified_range((&scope.database, &scope.policy), scope.time);
+            range.map(|range| json!(range))
+        }
+    };
+    response.map_err(storage_error)
+}
+
+/// Compares a body of columnar MessagePack with the stored points.
+fn compare(engine: &Engine, scope: &Scope, body: &[u8]) -> Result<Value, HttpError> {
+    let options = ColumnarOptions {
+        precision: Precision::Nanosecond,
+        default_time_ns: 0,
+        max_points: usize::MAX,
+        unsigned: true,
+    };
+    let batch =
+        columnar::decode(body, &options).map_err(|error| HttpError::Body(error.to_string()))?;
+    Ok(json!(
+        engine
+            .compare_migrated(scope, &batch)
+            .map_err(storage_error)?
+    ))
+}
+
+fn storage_error(error: StorageError) -> HttpError {
+    WriteError::Storage(error).into()
+}
+
+fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, HttpError> {
+    let body = if body.is_empty() { b"{}" } else { body };
+    serde_json::from_slice(body)
+        .map_err(|error| HttpError::Body(format!("cannot parse request body: {error}")))
+}
