@@ -1,7 +1,7 @@
 # The only door. What is built, run and tested here has one profile (release), so that nothing is compiled
 # twice; what is given to others takes the compiler longer (`make dist`).
 .DEFAULT_GOAL := run
-.PHONY: setup build run test check lint bench tune compat cluster sim laws damage bucket compose installed dist image image-s3 package tarball repository sbom checksums audit clean
+.PHONY: setup build run test check lint bench tune compat cluster sim laws damage bucket migration compose installed dist image image-s3 package tarball repository sbom checksums audit clean
 
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 # rustup's cargo may not be on the PATH of the shell that installed it.
@@ -87,6 +87,13 @@ damage: setup
 bucket:
 	@scripts/setup tests
 	BUCKET_SEEDS=$${BUCKET_SEEDS:-100} cargo test --release --workspace --test bucket_faults -- --nocapture
+
+# 200 moves from a real InfluxDB under random changes, and 200 faults that `migrate verify` must name.
+migration:
+	@scripts/setup tests
+	$(BUILD)
+	MIGRATION_SEEDS=$${MIGRATION_SEEDS:-200} PLANTED_SEEDS=$${PLANTED_SEEDS:-10} \
+		cargo test --release --workspace --test migrate_model -- --nocapture --test-threads 1
 
 # The cluster of docker-compose.yml, in a Docker engine of its own; needs root. `make test` does it, too.
 compose:

@@ -19,6 +19,7 @@ from . import (
     floats,
     formats,
     ingest,
+    migration,
     report,
     scaling,
     small_writes,
@@ -49,6 +50,7 @@ PARTS = {
     "bucket": bucket.run,
     "bucket_load": bucket_load.run,
     "backup": backup.run,
+    "migration": migration.run,
 }
 
 

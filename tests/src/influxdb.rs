@@ -33,11 +33,11 @@ impl InfluxDb {
         Self::start_with(&[])
     }
 
-    /// Like [`InfluxDb::start`], with settings such as `INFLUXDB_DATA_INDEX_VERSION` in the environment.
+    /// Like [`InfluxDb::start`], with environment variables that override its configuration.
     ///
     /// # Errors
     /// When it is not installed.
-    pub fn start_with(environment: &[(&str, &str)]) -> Result<Self, String> {
+    pub fn start_with(variables: &[(&str, &str)]) -> Result<Self, String> {
         let program = tools::program("influxd", "influxdb")?;
         let directory = TempDir::with_prefix("influxdb-").expect("a temporary directory");
         let (http, rpc) = (tools::free_address(), tools::free_address());
@@ -48,7 +48,7 @@ impl InfluxDb {
         let mut command = Command::new("prlimit");
         command.arg("--as=16000000000").arg(program);
         command.arg("run").arg("-config").arg(&config);
-        command.envs(environment.iter().copied());
+        command.envs(variables.iter().copied());
         let process = tools::start(&mut command, &directory.path().join("influxdb.log"));
         let client = Client::new(&format!("http://{http}"));
         wait::until("InfluxDB answers", START_LIMIT, || {
