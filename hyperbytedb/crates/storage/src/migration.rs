@@ -1,8 +1,8 @@
 //! Verification of a migration: whether this node holds what the other server holds, and if not, why.
 //!
 //! Versions tell where each value came from (`clock/migrated.rs`), so a difference that a client has caused is told
-//! from a loss. [`digests`] sums up a range of time by origin, which settles the usual case without moving any points.
-//! Where the sums differ, [`compare`] looks up each value of the other server, and [`surplus`] finds the copied values
+//! from a loss. `digests` sums up a range of time by origin, which settles the usual case without moving any points.
+//! Where the sums differ, `compare` looks up each value of the other server, and `surplus` finds the copied values
 //! that it no longer has. Values are read as they were written, without the casts of `ALTER FIELD`.
 
 mod compare;
