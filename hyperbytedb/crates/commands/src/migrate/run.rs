@@ -1,6 +1,6 @@
 //! `migrate run` and `migrate verify`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::thread;
 
 use chrono::Utc;
@@ -92,6 +92,7 @@ impl Run {
         notes.extend(synced.notes);
         let mut jobs = plan_jobs(&source, &selection, &api.status(None)?, &mut problems);
         jobs.iter_mut().for_each(|job| job.scope.source = Some(run));
+        notes.extend(skip_dropped_policies(&mut jobs));
         let results = self.pass.process(&source, &jobs, Some(run))?;
         let is_whole = problems.is_empty();
         problems.extend(synced.problems);
@@ -149,6 +150,21 @@ impl Verify {
         report::show(&report, false);
         report::verdict(&report, self.allow_client_changes)
     }
+}
+
+/// Removes the jobs of policies that the node has not created, and returns a note for each. That happens when a later
+/// `shadow subscribe` has seen that InfluxDB no longer has them.
+fn skip_dropped_policies(jobs: &mut Vec<Job>) -> BTreeSet<String> {
+    let skipped = jobs.extract_if(.., |job| {
+        matches!(job.target, JobTarget::Absent(Outcome::Missing))
+    });
+    let note = |job: Job| {
+        format!(
+            "InfluxDB has dropped {}.{} since the source was made",
+            job.source_database, job.scope.policy
+        )
+    };
+    skipped.map(note).collect()
 }
 
 /// Nanoseconds since 1970.
