@@ -135,7 +135,7 @@ impl Model {
 /// compact.
 fn lived(writes: &[(Vec<i64>, u8)], target_bytes: u64) -> (Model, bool) {
     let mut model = Model::default();
-    let mut now_ms = 1_000_000 * MINUTE_MS;
+    let mut now_ms = 30_000_000 * MINUTE_MS;
     let mut right = true;
     let mut waiting = Vec::new();
     for (counter, (times, then)) in (1..).zip(writes) {
@@ -275,7 +275,7 @@ fn no_file_may_come_between_those_that_are_merged() {
 #[test]
 fn steady_writes_are_rewritten_a_few_times() {
     let mut model = Model::default();
-    let mut now_ms = 1_000_000 * MINUTE_MS;
+    let mut now_ms = 30_000_000 * MINUTE_MS;
     // Ten rows per flush and ten flushes per partition, for forty partitions.
     for flush in 0..400_i64 {
         let points: Vec<(i64, Version)> = (0..10)
@@ -321,7 +321,7 @@ fn kinds_have_their_names() {
 #[test]
 fn a_day_of_many_large_files_is_not_written_over_and_over() {
     let mut model = Model::default();
-    let mut now_ms = 1_000_000 * MINUTE_MS;
+    let mut now_ms = 30_000_000 * MINUTE_MS;
     let limits = Limits {
         partition_ns: 100_000,
         ..limits(false, 1_000)
@@ -347,7 +347,7 @@ fn a_day_of_many_large_files_is_not_written_over_and_over() {
 #[test]
 fn a_wide_file_over_much_is_cut_into_its_partitions() {
     let mut model = Model::default();
-    let mut now_ms = 1_000_000 * MINUTE_MS;
+    let mut now_ms = 30_000_000 * MINUTE_MS;
     for partition in 0..64_i64 {
         let points: Vec<(i64, Version)> = (0..100)
             .map(|time| (partition * PARTITION + time, version(now_ms, 1)))
