@@ -174,11 +174,11 @@ fn a_catalog_of_a_later_format_is_refused() {
     {
         let meta = directory.path().join("meta");
         let catalog = rocksdb::DB::open_default(meta).unwrap();
-        catalog.put(b"v", b"6").unwrap();
+        catalog.put(b"v", b"7").unwrap();
     }
     let refused = Engine::open(EngineConfig::in_directory(directory.path()));
     let error = refused.err().unwrap();
-    assert!(matches!(error, StorageError::LaterFormat { format: 6, .. }));
+    assert!(matches!(error, StorageError::LaterFormat { format: 7, .. }));
     assert!(error.to_string().contains("newer version"));
 }
 
