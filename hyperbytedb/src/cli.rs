@@ -276,14 +276,71 @@ mod tests {
 
     #[test]
     fn help_shows_the_value_of_no_variable() {
-        let mut commands = vec![Arguments::command()];
-        while let Some(command) = commands.pop() {
-            for argument in command.get_arguments() {
-                let is_hidden = argument.get_env().is_none() || argument.is_hide_env_values_set();
-                assert!(is_hidden, "{command} --{}", argument.get_id());
-            }
-            commands.extend(command.get_subcommands().cloned());
+        for (command, option) in all_options() {
+            let is_hidden = option.get_env().is_none() || option.is_hide_env_values_set();
+            assert!(is_hidden, "{command} --{}", option.get_id());
         }
+    }
+
+    /// Every option of every command, with the words of its command.
+    fn all_options() -> Vec<(String, clap::Arg)> {
+        let mut root = Arguments::command();
+        root.build();
+        let mut commands = vec![(String::new(), root)];
+        let mut options = Vec::new();
+        while let Some((parent, command)) = commands.pop() {
+            let path = format!("{parent} {}", command.get_name());
+            let arguments = command.get_arguments();
+            options.extend(arguments.map(|option| (path.clone(), option.clone())));
+            let children = command.get_subcommands();
+            commands.extend(children.map(|child| (path.clone(), child.clone())));
+        }
+        options
+    }
+
+    #[test]
+    fn every_database_and_policy_option_has_both_spellings() {
+        let groups = [
+            (["db", "database"], ["databases", "database-name"]),
+            (["rp", "retention-policy"], ["retention", "policy"]),
+        ];
+        for (required, synonyms) in groups {
+            let mut checked = 0;
+            for (command, option) in all_options() {
+                let mut names = option.get_all_aliases().unwrap_or_default();
+                names.extend(option.get_long());
+                let is_related = |name: &&str| required.contains(name) || synonyms.contains(name);
+                if names.iter().any(is_related) {
+                    let has_both = required.iter().all(|name| names.contains(name));
+                    assert!(has_both, "{command}: {names:?} lacks one of {required:?}");
+                    checked += 1;
+                }
+            }
+            assert!(checked > 5, "only {checked} commands have {required:?}");
+        }
+    }
+
+    #[test]
+    fn every_url_option_accepts_host_and_port() {
+        let mut checked = 0;
+        for (command, option) in all_options() {
+            let parser = option.get_value_parser().clone();
+            if parser.type_id() != std::any::TypeId::of::<url::Url>() {
+                assert_ne!(option.get_long(), Some("url"), "{command}");
+                continue;
+            }
+            let probe = clap::Command::new("probe").arg(clap::Arg::new("url").value_parser(parser));
+            for address in ["db1:9000", "[::1]:9000"] {
+                let matches = probe.clone().try_get_matches_from(["probe", address]);
+                let url = matches
+                    .ok()
+                    .and_then(|mut found| found.remove_one::<url::Url>("url"));
+                let expected = format!("http://{address}/");
+                assert_eq!(url.map(String::from), Some(expected), "{command} {option}");
+            }
+            checked += 1;
+        }
+        assert!(checked > 20, "only {checked} options take a URL");
     }
 
     #[test]

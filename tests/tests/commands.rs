@@ -33,6 +33,53 @@ fn points_are_written_from_a_file_and_by_the_demo() {
 }
 
 #[test]
+fn commands_accept_policy_and_address_without_scheme() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client()
+        .run("CREATE DATABASE d; CREATE RETENTION POLICY r ON d DURATION 30d REPLICATION 1");
+    let command =
+        |arguments: &[&str]| sandbox.command(&[arguments, &["--url", node.address()]].concat());
+    let run = |arguments: &[&str]| tools::run(&mut command(arguments));
+    run(&["health"]);
+    run(&[
+        "demo",
+        "--db",
+        "d",
+        "--rp",
+        "r",
+        "--hosts",
+        "0",
+        "--seconds",
+        "0",
+    ]);
+    let count = ["query", "--db", "d", "SELECT count(wind) FROM weather"];
+    assert!(!run(&count).contains(",14404"));
+    assert!(run(&[&count[..], &["--retention-policy", "r"]].concat()).contains(",14404"));
+    let compact = ["compact", "--wait", "--database", "d", "--rp"];
+    let compact = |policy| command(&[&compact[..], &[policy]].concat());
+    assert_eq!(tools::run(&mut compact("autogen")), "merged: 0 files\n");
+    assert_ne!(tools::run(&mut compact("r")), "merged: 0 files\n");
+    assert_eq!(compact("misspelt").output().unwrap().status.code(), Some(1));
+}
+
+#[test]
+fn source_of_migration_is_address_unless_directory_has_that_name() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    let plan = |from: &str| {
+        let mut command =
+            sandbox.command(&["migrate", "plan", "--from", from, "--to", node.address()]);
+        let output = command.output().expect("it runs");
+        String::from_utf8([output.stdout, output.stderr].concat()).expect("text")
+    };
+    assert_eq!(plan(node.address()), plan(node.url()));
+    fs::create_dir(sandbox.path().join(node.address())).expect("a directory");
+    assert_ne!(plan(node.address()), plan(node.url()));
+}
+
+#[test]
 fn shells_and_man_know_the_commands() {
     let sandbox = Sandbox::new();
     let script = tools::run(&mut sandbox.command(&["completions", "bash"]));

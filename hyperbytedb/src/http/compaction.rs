@@ -74,7 +74,7 @@ impl Compactions {
     /// in the background.
     ///
     /// # Errors
-    /// When the body is invalid, the database does not exist, too many requests are waiting, or the compaction fails.
+    /// When the body is invalid, the database or policy does not exist, too many requests are waiting, or the compaction fails.
     pub async fn handle(
         &self,
         engine: &Arc<Engine>,
@@ -90,7 +90,11 @@ impl Compactions {
             return Ok(usage(engine));
         }
         if let Some(database) = &wanted.db {
-            let known = engine.with_schema(|schema| schema.database(database).map(|_| ()));
+            let known = engine.with_schema(|schema| {
+                let database = schema.database(database)?;
+                let policy = wanted.rp.as_deref().map(|name| database.policy(Some(name)));
+                policy.transpose().map(|_| ())
+            });
             known.map_err(|error| HttpError::Write(WriteError::Storage(error)))?;
         }
         let is_wanted = wanted.filter()?;

@@ -50,7 +50,7 @@ pub struct BackupCommand {
     #[arg(long, required = true)]
     to: Option<String>,
     /// Back up only this database, without users
-    #[arg(long)]
+    #[arg(long, visible_alias = "db")]
     database: Option<String>,
     /// Number of backups of this node, or of this database, to keep there; the oldest are deleted
     #[arg(long)]

@@ -21,8 +21,16 @@ const LIMIT: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone, Args)]
 pub struct Compact {
     /// Compact only this database
-    #[arg(long)]
+    #[arg(long, visible_alias = "database")]
     db: Option<String>,
+    /// Compact only this retention policy
+    #[arg(
+        long = "rp",
+        visible_alias = "retention-policy",
+        value_name = "POLICY",
+        requires = "db"
+    )]
+    policy: Option<String>,
     /// Wait until the compaction is complete
     #[arg(long)]
     wait: bool,
@@ -36,7 +44,7 @@ pub struct Compact {
 #[must_use]
 pub fn run(compact: &Compact) -> ExitCode {
     let wait_secs = if compact.wait { WAIT_SECS } else { 0 };
-    let body = json!({ "db": compact.db, "wait_secs": wait_secs });
+    let body = json!({ "db": compact.db, "rp": compact.policy, "wait_secs": wait_secs });
     loop {
         let connection = &compact.connection;
         let answer = match connection.ask(Method::POST, "/api/v1/compact", Some(&body), LIMIT) {

@@ -23,6 +23,8 @@ use tokio::runtime::Runtime;
 use tokio::time::timeout;
 use url::Url;
 
+use super::server_url::parse_database_url;
+
 const ANSWER_BYTES_MAX: usize = 256 << 20;
 /// The longest pause within a response.
 const SILENCE: Duration = Duration::from_secs(120);
@@ -30,13 +32,14 @@ const SILENCE: Duration = Duration::from_secs(120);
 /// The node that a command connects to, and the credentials.
 #[derive(Debug, Clone, Args)]
 pub struct Connection {
-    /// URL of the node
+    /// URL of the node, or its HOST:PORT
     #[arg(
         long,
         global = true,
         env = "HYPERBYTEDB_URL",
         hide_env_values = true,
-        default_value = "http://127.0.0.1:8086"
+        default_value = "http://127.0.0.1:8086",
+value_parser = parse_database_url
     )]
     url: Url,
     /// User name, if the node requires authentication
@@ -262,7 +265,7 @@ impl Connection {
     /// # Errors
     /// When the URL is invalid.
     pub fn to(url: &str, certificate: Option<String>) -> Result<Self, ConnectionError> {
-        let url = url.parse().map_err(|error| {
+        let url = parse_database_url(url).map_err(|error| {
             ConnectionError::Refused(format!("{} is not a URL: {error}", redact_url(url)))
         })?;
         Ok(Self {
@@ -306,7 +309,7 @@ impl Connection {
     #[must_use]
     pub fn name(&self) -> String {
         let mut url = self.url.clone();
-        // Removing them fails for `user:password@host`, which parses as a scheme and a path.
+        // Removing them fails for a URL without a host.
         let _unchanged = url.set_username("").and_then(|()| url.set_password(None));
         redact_url(url.as_str())
     }

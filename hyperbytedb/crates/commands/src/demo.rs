@@ -24,8 +24,11 @@ const CITIES: [(&str, f64); 4] = [
 #[derive(Debug, Clone, Args)]
 pub struct Demo {
     /// Database to write to, created if needed
-    #[arg(long, default_value = "demo")]
+    #[arg(long, visible_alias = "db", default_value = "demo")]
     database: String,
+    /// Retention policy to write to, which must exist (default: the database's default policy)
+    #[arg(long = "rp", visible_alias = "retention-policy", value_name = "POLICY")]
+    policy: Option<String>,
     /// Number of hosts
     #[arg(long, default_value_t = 5)]
     hosts: u32,
@@ -46,7 +49,8 @@ fn write(demo: &Demo) -> Result<(), ConnectionError> {
     let create = format!("CREATE DATABASE {}", influxql::quote_ident(&demo.database));
     session.query(format!("q={}", encode_parameter(&create)), LIMIT)?;
     let target = encode_parameter(&demo.database);
-    let path = format!("/write?db={target}&precision=s");
+    let policy = encode_parameter(demo.policy.as_deref().unwrap_or_default());
+    let path = format!("/write?db={target}&rp={policy}&precision=s");
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     let start = now.map_or(3600, |since| since.as_secs());
     let mut lines: String = (start - 3600..start).map(|at| points(demo, at)).collect();

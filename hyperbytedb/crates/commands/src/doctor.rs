@@ -20,6 +20,7 @@ use url::Url;
 use super::connection::{Connection, is_access_denied};
 use super::influx_login::InfluxLogin;
 use super::output::{DIFFERENT, Failed, PARTLY, ended, print, print_json};
+use super::server_url::{parse_database_url, parse_grafana_url};
 use servers::{Connected, Here};
 
 /// Compare the query results of an InfluxDB 1.x and a node, and say whether clients can switch.
@@ -32,12 +33,12 @@ use servers::{Connected, Here};
 #[derive(Debug, Clone, Args)]
 pub struct Doctor {
     /// URL of the InfluxDB. Without it, the node is only checked against what clients expect
-    #[arg(long, alias = "against")]
+    #[arg(long, alias = "against", value_parser = parse_database_url)]
     from: Option<Url>,
     #[command(flatten)]
     login: InfluxLogin,
     /// URL of the node (default: --url)
-    #[arg(long, alias = "target")]
+    #[arg(long, alias = "target", value_parser = parse_database_url)]
     to: Option<Url>,
     /// Database to compare; may be repeated (default: all except _internal)
     #[arg(long = "db", visible_alias = "database", value_name = "DATABASE")]
@@ -49,7 +50,7 @@ pub struct Doctor {
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Grafana URL; the queries of its dashboards are replayed
-    #[arg(long, conflicts_with = "dashboards")]
+    #[arg(long, conflicts_with = "dashboards", value_parser = parse_grafana_url)]
     grafana: Option<Url>,
     /// File with a Grafana service account token that can read the dashboards
     #[arg(long, requires = "grafana")]

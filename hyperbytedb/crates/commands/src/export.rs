@@ -32,10 +32,15 @@ const LIMIT: Duration = Duration::from_secs(600);
 #[derive(Debug, Clone, Args)]
 pub struct Export {
     /// Database to export
-    #[arg(long, alias = "db")]
+    #[arg(long, visible_alias = "db")]
     database: String,
     /// Export only this retention policy
-    #[arg(long)]
+    #[arg(
+        long = "rp",
+        visible_alias = "retention-policy",
+        alias = "retention",
+        value_name = "POLICY"
+    )]
     retention: Option<String>,
     /// Export only this measurement
     #[arg(long)]

@@ -19,10 +19,15 @@ const LIMIT: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone, Args)]
 pub struct Files {
     /// Database of the measurement
-    #[arg(long, short, alias = "db")]
+    #[arg(long, short, visible_alias = "db")]
     database: String,
     /// Retention policy (default: the database's default policy)
-    #[arg(long)]
+    #[arg(
+        long = "rp",
+        visible_alias = "retention-policy",
+        alias = "retention",
+        value_name = "POLICY"
+    )]
     retention: Option<String>,
     /// Measurement to list files of
     #[arg(long)]

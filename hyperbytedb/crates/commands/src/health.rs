@@ -6,9 +6,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use clap::Args;
 use hyper::Method;
+use url::Url;
 
 use super::connection::{Connection, ConnectionError};
 use super::output::{ended, print};
+use super::server_url::parse_database_url;
 use node::config::Config;
 
 const LIMIT: Duration = Duration::from_secs(4);
@@ -19,9 +21,9 @@ pub struct Health {
     /// Only check that the node answers requests
     #[arg(long)]
     ready: bool,
-    /// URL of another node (default: the node of the configuration)
-    #[arg(long, env = "HYPERBYTEDB_URL", hide_env_values = true)]
-    url: Option<String>,
+    /// URL or HOST:PORT of another node (default: the node of the configuration)
+    #[arg(long, env = "HYPERBYTEDB_URL", hide_env_values = true, value_parser = parse_database_url)]
+    url: Option<Url>,
     /// PEM file with the node's CA or its own certificate (default: the system's trusted CAs)
     #[arg(long, requires = "url")]
     ca: Option<String>,
@@ -52,7 +54,7 @@ pub fn address_of(config: &Config) -> (String, Option<String>) {
 
 fn ask(health: &Health, config: &Config) -> Result<String, ConnectionError> {
     let (url, certificate) = match &health.url {
-        Some(url) => (url.clone(), health.ca.clone()),
+        Some(url) => (url.to_string(), health.ca.clone()),
         None => address_of(config),
     };
     let mut session = Connection::to(&url, certificate)?.session()?;

@@ -25,4 +25,5 @@ pub mod query;
 mod rate_limit;
 pub mod restore;
 mod rows;
+mod server_url;
 pub mod store;

@@ -34,6 +34,7 @@ use url::Url;
 
 use super::connection::Connection;
 use super::output::ended;
+use super::server_url::parse_database_url;
 use selection::Selection;
 pub use shadow::Shadow;
 use source::SourceOptions;
@@ -76,7 +77,7 @@ enum Command {
 #[derive(Debug, Clone, Args)]
 pub struct TargetOptions {
     /// URL of the HyperbyteDB node (default: --url)
-    #[arg(long, alias = "target")]
+    #[arg(long, alias = "target", value_parser = parse_database_url)]
     to: Option<Url>,
     #[command(flatten)]
     connection: Connection,

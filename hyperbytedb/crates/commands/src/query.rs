@@ -24,8 +24,11 @@ pub struct Query {
     /// Statements to run (default: read from standard input)
     text: Option<String>,
     /// Database to query
-    #[arg(long, short, alias = "db")]
+    #[arg(long, short, visible_alias = "db")]
     database: Option<String>,
+    /// Retention policy of measurements that name none (default: the database's default policy)
+    #[arg(long = "rp", visible_alias = "retention-policy", value_name = "POLICY")]
+    policy: Option<String>,
     /// Print times as numbers in this unit: ns, u, ms, s, m or h
     #[arg(long)]
     epoch: Option<String>,
@@ -76,7 +79,11 @@ fn ask(query: &Query) -> Result<Option<String>, ConnectionError> {
         Some(Output::Chart) => &Some("ms".to_string()),
         _ => &query.epoch,
     };
-    for (name, value) in [("db", &query.database), ("epoch", epoch)] {
+    for (name, value) in [
+        ("db", &query.database),
+        ("rp", &query.policy),
+        ("epoch", epoch),
+    ] {
         if let Some(value) = value {
             form.push_str(&format!("&{name}={}", encode_parameter(value)));
         }

@@ -50,7 +50,7 @@ pub struct Restore {
     /// Restore only this database, to the node at `--url`.
     ///
     /// The node must not have the database. Files from a bucket are kept in `TMPDIR` in the meantime.
-    #[arg(long, conflicts_with = "force")]
+    #[arg(long, visible_alias = "db", conflicts_with = "force")]
     database: Option<String>,
     /// Name of the restored database (default: its original name)
     #[arg(long = "as", requires = "database")]

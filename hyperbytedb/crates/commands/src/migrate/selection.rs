@@ -17,10 +17,15 @@ const INTERNAL: &str = "_internal";
 #[derive(Debug, Clone, Args)]
 pub struct Selection {
     /// Database to migrate, repeatable; `OLD:NEW` gives it another name (default: all but `_internal`)
-    #[arg(long = "db", alias = "database", value_name = "NAME[:NEW]")]
+    #[arg(long = "db", visible_alias = "database", value_name = "NAME[:NEW]")]
     databases: Vec<String>,
     /// Migrate only this retention policy
-    #[arg(long = "rp", aliases = ["retention", "retention-policy"])]
+    #[arg(
+        long = "rp",
+        visible_alias = "retention-policy",
+        alias = "retention",
+        value_name = "POLICY"
+    )]
     pub policy: Option<String>,
     /// Start time of the points, inclusive, in RFC 3339 format
     #[arg(long)]

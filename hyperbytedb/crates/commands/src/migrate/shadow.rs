@@ -16,6 +16,7 @@ use super::super::connection::{ConnectionError, Session};
 use super::super::delivery::deliver;
 use super::super::output::{Failed, Partly, count, print, warn};
 use super::super::rows::{Row, rows};
+use super::super::server_url::parse_database_url;
 use super::node_api::NodeApi;
 use super::selection::Selection;
 use super::source::Source;
@@ -50,7 +51,7 @@ struct Subscribe {
     #[command(flatten)]
     task: Task,
     /// URL at which InfluxDB reaches the node (default: --to)
-    #[arg(long)]
+    #[arg(long, value_parser = parse_database_url)]
     destination: Option<Url>,
     /// Continue although the migration was finished, or seems to be from another server
     #[arg(long)]

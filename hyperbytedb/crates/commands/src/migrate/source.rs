@@ -13,6 +13,7 @@ use points::{FieldColumn, Strings, Table, TagSet, Values};
 use super::super::connection::{Connection, ConnectionError};
 use super::super::influx_login::InfluxLogin;
 use super::super::output::Failed;
+use super::super::server_url::has_port;
 use super::losses::{Loss, NOT_UTF8};
 use super::server::Server;
 
@@ -27,7 +28,7 @@ const ACCEPT_MISSING: &str = "add --missing-shards-are-empty if you know that it
 /// The InfluxDB that is migrated.
 #[derive(Debug, Clone, Args)]
 pub struct SourceOptions {
-    /// Data directory of a stopped InfluxDB, directory of a backup, or URL of a running InfluxDB
+    /// Data directory of a stopped InfluxDB, directory of a backup, or URL or HOST:PORT of a running InfluxDB
     #[arg(long, alias = "against")]
     from: String,
     #[command(flatten)]
@@ -97,7 +98,10 @@ impl SourceOptions {
     /// The connection to a running server; `None` if its files are read.
     pub fn connection(&self) -> Option<Result<Connection, ConnectionError>> {
         let is_url = self.from.starts_with("http://") || self.from.starts_with("https://");
-        is_url.then(|| self.login.connection(&self.from))
+        // A name without a port is more likely a misspelt directory than a host.
+        let is_address = has_port(&self.from) && !self.from.starts_with(BACKUP);
+        let is_server = is_url || (is_address && !Path::new(&self.from).exists());
+        is_server.then(|| self.login.connection(&self.from))
     }
 
     /// Reads the schema and finds the shards.
