@@ -1,7 +1,7 @@
 # The only door. What is built, run and tested here has one profile (release), so that nothing is compiled
 # twice; what is given to others takes the compiler longer (`make dist`).
 .DEFAULT_GOAL := run
-.PHONY: setup build run test check lint bench tune compat cluster sim laws damage bucket migration compose installed dist image image-s3 package tarball repository sbom checksums audit clean
+.PHONY: setup build run test check lint bench tune compat cluster sim laws damage bucket migration spark compose installed dist image image-s3 package tarball repository sbom checksums audit clean
 
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 # rustup's cargo may not be on the PATH of the shell that installed it.
@@ -94,6 +94,12 @@ migration:
 	$(BUILD)
 	MIGRATION_SEEDS=$${MIGRATION_SEEDS:-200} PLANTED_SEEDS=$${PLANTED_SEEDS:-10} \
 		cargo test --release --workspace --test migrate_model -- --nocapture --test-threads 1
+
+# Exports and data files read by Spark, beside DuckDB and ClickHouse, and after more random changes; needs Java 17 or 21.
+spark:
+	@scripts/setup tests
+	$(BUILD)
+	WITH_SPARK=1 COPY_SEEDS=$${COPY_SEEDS:-10} cargo test --release --workspace --test parquet -- --test-threads 1
 
 # The cluster of docker-compose.yml, in a Docker engine of its own; needs root. `make test` does it, too.
 compose:

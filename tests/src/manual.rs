@@ -205,7 +205,7 @@ impl Bare {
 /// # Errors
 /// When the library is not available.
 pub fn duckdb(place: &Path) -> Result<PathBuf, String> {
-    let python = tools::python(&["duckdb==1.3.2", "polars==1.31.0", "pyarrow==21.0.0"])?;
+    let python = tools::python(tools::DUCKDB_ENVIRONMENTS[1])?;
     let program = format!(
         "#!{}\nimport duckdb, sys\nprint(duckdb.sql(sys.argv[2]))\n",
         python.display()

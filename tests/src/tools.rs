@@ -10,6 +10,12 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use crate::node::kill_and_reap;
 
+/// The packages for [`python`] with the oldest supported DuckDB, and with the current one.
+pub const DUCKDB_ENVIRONMENTS: [&[&str]; 2] = [
+    &["duckdb==1.3.2", "polars==1.31.0", "pyarrow==21.0.0"],
+    &["duckdb==2.0.1"],
+];
+
 /// Fails a test that lacks a program or a library, so that it cannot pass without having run.
 ///
 /// # Panics
@@ -82,6 +88,25 @@ pub fn faketime() -> PathBuf {
     let libraries = folders.map(|folder| folder.path().join("faketime/libfaketimeMT.so.1"));
     let mut found = libraries.into_iter().filter(|library| library.is_file());
     found.next().expect("libfaketime (scripts/setup tests)")
+}
+
+/// The newest ClickHouse library that `scripts/setup` has fetched for this machine.
+#[must_use]
+pub fn engine_library() -> PathBuf {
+    let cache = std::env::var_os("HYPERBYTEDB_CACHE");
+    let cache = cache.map_or_else(|| cache_directory().with_file_name(""), PathBuf::from);
+    let versions = fs::read_dir(cache.join("libchdb"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let suffix = format!("-{}/libchdb.so", std::env::consts::ARCH);
+    versions
+        .map(|version| version.path().join("libchdb.so"))
+        .filter(|library| library.to_string_lossy().ends_with(&suffix))
+        .filter_map(|library| Some((library.metadata().ok()?.modified().ok()?, library)))
+        .max()
+        .expect("libchdb.so (scripts/setup tests)")
+        .1
 }
 
 /// Returns true if this process runs as root.

@@ -21,7 +21,7 @@ use super::error::HttpError;
 use super::ping;
 use super::request::{Parameters, Received};
 use node::export::{
-    Asked, BROKEN_OFF, Each, TimeUnit, days, write_digests, write_lines, write_parquet,
+    Asked, BROKEN_OFF, Each, FileContext, TimeUnit, days, write_digests, write_lines, write_parquet,
 };
 use node::server::BACKUP_TAKEN;
 use node::statements::Chunk;
@@ -156,7 +156,8 @@ impl Backups {
 /// `GET /api/v1/export`: points as line protocol, with the statements that create their databases. The parameters are
 /// `db`, `rp`, `measurement`, `start`, `end` (RFC 3339) and `lponly`. `format=days` returns the days of each
 /// measurement as JSON. `format=parquet` returns the points of one measurement in one policy, or `no points` if there
-/// are none, with times in microseconds, or in nanoseconds with `timestamps=ns`.
+/// are none, with times in microseconds, or in nanoseconds with `timestamps=ns`. With `partitioned=true`, no column
+/// has the name of a directory key of `export --parquet`.
 ///
 /// # Errors
 /// When the database does not exist, or a parameter is invalid.
@@ -232,13 +233,21 @@ fn export_parquet(
             return Err(HttpError::Parameter(message));
         }
     };
+    let context = match parameters.get("partitioned").unwrap_or("false") {
+        "false" => FileContext::Standalone,
+        "true" => FileContext::Partitioned,
+        other => {
+            let message = format!("partitioned: {other:?} is neither true nor false");
+            return Err(HttpError::Parameter(message));
+        }
+    };
     let name = TableName {
         database: asked.database,
         policy,
         measurement,
     };
     Ok(streamed("application/vnd.apache.parquet", move |send| {
-        if let Err(error) = write_parquet(&engine, &name, asked.time, unit, send) {
+        if let Err(error) = write_parquet(&engine, &name, asked.time, unit, context, send) {
             tracing::error!(%error, database = name.database, "export interrupted");
             // No Parquet file ends like this, so that readers notice the error.
             send(Bytes::from(format!("\n{BROKEN_OFF}: {error}\n")));

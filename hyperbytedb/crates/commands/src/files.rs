@@ -144,10 +144,12 @@ fn reading(
     if paths.is_empty() {
         return None;
     }
-    let quoted = |quote: char| {
-        let escaped = |path: &&str| format!("{quote}{root}/{path}{quote}");
-        paths.iter().map(escaped).collect::<Vec<_>>().join(",\n  ")
+    let list = |quote: &dyn Fn(String) -> String| {
+        let quoted = paths.iter().map(|path| quote(format!("{root}/{path}")));
+        quoted.collect::<Vec<_>>().join(",\n  ")
     };
+    // A JSON string is also a Python string.
+    let python_list = || list(&|path| Value::from(path).to_string());
     // Each program has its own syntax for times.
     let within = |time: &dyn Fn(i64) -> String, column: &str, and: &str| {
         let from = from.map(|us| format!("{column} >= {}", time(us)));
@@ -167,7 +169,7 @@ fn reading(
                 text if text.is_empty() => text,
                 text => format!(".where(\"{text}\")"),
             };
-            let files = quoted('"');
+            let files = python_list();
             // Spark's vectorized reader supports neither nanoseconds nor one of our encodings; the other reader
             // supports both.
             format!(
@@ -177,9 +179,14 @@ fn reading(
             )
         }
         Format::Duckdb => {
-            let time = |us: i64| format!("{us}");
-            let within = condition(within(&time, "epoch_us(time)", " AND "));
-            let files = quoted('\'');
+            // DuckDB 1 reads `time` in microseconds and DuckDB 2 in nanoseconds. Both compare it exactly with a
+            // literal, whereas a cast of the column would round it.
+            let time = |us: i64| {
+                let time = DateTime::from_timestamp_nanos(us.saturating_mul(1000));
+                format!("TIMESTAMPTZ '{}'", time.format("%F %T%.6f+00"))
+            };
+            let within = condition(within(&time, "time", " AND "));
+            let files = list(&|path| format!("'{}'", path.replace('\'', "''")));
             format!("SELECT * FROM read_parquet([\n  {files}], union_by_name = true){within};\n")
         }
         Format::Clickhouse => {
@@ -190,6 +197,7 @@ fn reading(
                 true => ("s3", paths.join(",").replace('%', "%25")),
                 false => ("file", paths.join(",")),
             };
+            let root = root.replace('\\', "\\\\").replace('\'', "\\'");
             format!(
                 "SELECT * FROM {table}('{root}/{{{files}}}', Parquet){within}\n\
                  SETTINGS schema_inference_mode = 'union';\n"
@@ -201,7 +209,7 @@ fn reading(
                 text if text.is_empty() => text,
                 text => format!(".filter(({text}))"),
             };
-            let files = quoted('"');
+            let files = python_list();
             format!(
                 "pl.concat([pl.scan_parquet(file) for file in [\n  {files}]], \
                  how=\"diagonal_relaxed\"){within}\n"
@@ -226,7 +234,8 @@ mod tests {
         assert_eq!(
             read(Format::Duckdb, None),
             "SELECT * FROM read_parquet([\n  '/data/d/a%20.parquet',\n  '/data/d/b.parquet'], \
-             union_by_name = true)\nWHERE epoch_us(time) >= 5 AND epoch_us(time) < 1000000;\n"
+             union_by_name = true)\nWHERE time >= TIMESTAMPTZ '1970-01-01 00:00:00.000005+00' \
+             AND time < TIMESTAMPTZ '1970-01-01 00:00:01.000000+00';\n"
         );
         assert_eq!(
             read(Format::Clickhouse, Some("s3://b/data/")),

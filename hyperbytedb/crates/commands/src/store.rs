@@ -118,10 +118,15 @@ impl Store {
                 let place = root.join(key);
                 let directory = place.parent().unwrap_or(root);
                 fs::create_dir_all(directory)?;
-                let mut partial = place.clone();
-                partial.as_mut_os_string().push(format!(".{PARTIAL}"));
-                if !make(&partial)? {
-                    return Ok(fs::remove_file(partial)?);
+                let name = place.file_name().unwrap_or_default().to_string_lossy();
+                // Spark and Trino read every file of a directory, unless its name begins with a dot.
+                let partial = directory.join(format!(".{name}.{PARTIAL}"));
+                // Earlier versions left partial files without the dot.
+                remove_if_present(&directory.join(format!("{name}.{PARTIAL}")))?;
+                let made = make(&partial);
+                if !matches!(made, Ok(true)) {
+                    let removed = remove_if_present(&partial);
+                    return made.and(removed);
                 }
                 File::open(&partial)?.sync_all()?;
                 fs::rename(partial, &place)?;
@@ -186,10 +191,7 @@ impl Store {
     /// When the file cannot be removed.
     pub fn remove(&self, key: &str) -> Result<(), Failed> {
         match self {
-            Self::Directory(root) => match fs::remove_file(root.join(key)) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error.into()),
-                _ => Ok(()),
-            },
+            Self::Directory(root) => remove_if_present(&root.join(key)),
             Self::Bucket(remote) => Ok(remote.runtime.block_on(remote.bucket.delete(key))?),
         }
     }
@@ -207,6 +209,13 @@ impl Remote {
             out.write_all(&self.runtime.block_on(part)?)?;
         }
         Ok(out.sync_all()?)
+    }
+}
+
+fn remove_if_present(path: &Path) -> Result<(), Failed> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error.into()),
+        _ => Ok(()),
     }
 }
 

@@ -1,5 +1,6 @@
 //! Exports points for other programs: as line protocol in the format of `influx -import`, and as Parquet.
 
+mod columns;
 mod days;
 mod digest;
 mod parquet;
@@ -13,9 +14,13 @@ use influxql::quote_ident;
 use points::Table;
 use storage::{Database, Engine, Policy, StorageError, TableName};
 
-pub use days::days;
+pub use columns::{
+    COLUMNS_METADATA_KEY, ColumnSource, ColumnType, ExportColumn, FileContext, PARTITION_KEYS,
+    TakenNames, arrow_schema,
+};
+pub use days::{MeasurementColumns, days};
 pub use digest::{Each, write_digests};
-pub use parquet::{NO_POINTS, TimeUnit, write_parquet};
+pub use parquet::{NO_POINTS, TimeUnit, write_parquet, writer_properties};
 
 /// The prefix of the last line of an incomplete export.
 pub const BROKEN_OFF: &str = "# BROKEN OFF";

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use chrono::DateTime;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use storage::{Engine, StorageError};
 
+use super::columns::{ExportColumn, FileContext, name_columns};
 use super::{Asked, tables};
 
 /// A day (in UTC) of a measurement.
@@ -19,12 +20,21 @@ pub struct ExportDay {
     state: String,
 }
 
+/// The columns after `time` that the files of a measurement have in a partitioned copy.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct MeasurementColumns {
+    pub policy: String,
+    pub measurement: String,
+    pub columns: Vec<ExportColumn>,
+}
+
 /// The days available for export.
 #[derive(Debug, Clone, Serialize)]
 pub struct ExportDays {
     /// The creation version of the database, which tells it from a later one of the same name.
     created: u64,
     days: Vec<ExportDay>,
+    measurements: Vec<MeasurementColumns>,
     /// For each policy, the day before which points have expired; null if none expire.
     kept_since: BTreeMap<String, Option<String>>,
 }
@@ -57,8 +67,14 @@ pub fn days(engine: &Engine, asked: &Asked) -> Result<ExportDays, StorageError> 
             state: day.state,
         })
     };
+    let measurements = tables.iter().map(|(name, table)| MeasurementColumns {
+        policy: name.policy.clone(),
+        measurement: name.measurement.clone(),
+        columns: name_columns(&table.tag_keys(), &table.fields(), FileContext::Partitioned),
+    });
     Ok(ExportDays {
         created: database.created.0,
+        measurements: measurements.collect(),
         days: tables.into_iter().flat_map(of_table).collect(),
         kept_since: kept_since.collect(),
     })

@@ -7,7 +7,7 @@ use arrow_array::{
     TimestampMicrosecondArray, TimestampNanosecondArray, UInt32Array, UInt64Array, new_null_array,
 };
 use arrow_buffer::{Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
-use arrow_schema::{ArrowError, DataType, Field, Schema, SchemaRef};
+use arrow_schema::{ArrowError, SchemaRef};
 use arrow_select::take::take;
 use bytes::Bytes;
 use parquet::arrow::ArrowWriter;
@@ -16,14 +16,14 @@ use parquet::file::properties::WriterProperties;
 use points::{FieldColumn, FieldType, Strings, Table, Values};
 use storage::{Engine, StorageError, TableName, convert, data_type_of, or_else};
 
+use super::columns::{ExportColumn, FileContext, arrow_schema, name_columns};
+
 pub use arrow_schema::TimeUnit;
 
 /// The number of rows that are buffered before they are sent.
 const GROUP_ROWS: usize = 1 << 18;
 /// Sent if there are no points, since an empty response would indicate a failure.
 pub const NO_POINTS: &[u8] = b"no points";
-/// The prefix of a tag column whose name is taken by a field or the time.
-const TAG_PREFIX: &str = "tag_";
 
 /// The columns of a file: those of the measurement at the time of the export.
 struct Columns {
@@ -44,6 +44,7 @@ pub fn write_parquet(
     name: &TableName,
     time: (i64, i64),
     unit: TimeUnit,
+    context: FileContext,
     send: &mut dyn FnMut(Bytes) -> bool,
 ) -> Result<(), StorageError> {
     let table = engine.with_schema(|schema| schema.table(name).cloned());
@@ -51,7 +52,7 @@ pub fn write_parquet(
         send(Bytes::from_static(NO_POINTS));
         return Ok(());
     };
-    let columns = Columns::new(table.tag_keys(), table.fields(), unit);
+    let columns = Columns::new(table.tag_keys(), table.fields(), unit, context);
     let mut writer: Option<ArrowWriter<Vec<u8>>> = None;
     let mut outcome = Ok(());
     engine.visit_points(&table, time, &mut |points| {
@@ -75,6 +76,15 @@ pub fn write_parquet(
     }
 }
 
+/// The settings with which every exported file is written.
+#[must_use]
+pub fn writer_properties() -> WriterProperties {
+    WriterProperties::builder()
+        .set_compression(Compression::ZSTD(ZstdLevel::default()))
+        .set_max_row_group_row_count(Some(GROUP_ROWS))
+        .build()
+}
+
 fn write_points(
     columns: &Columns,
     writer: &mut Option<ArrowWriter<Vec<u8>>>,
@@ -83,10 +93,7 @@ fn write_points(
     let writer = match writer {
         Some(writer) => writer,
         None => {
-            let properties = WriterProperties::builder()
-                .set_compression(Compression::ZSTD(ZstdLevel::default()))
-                .set_max_row_group_row_count(Some(GROUP_ROWS))
-                .build();
+            let properties = writer_properties();
             let new = ArrowWriter::try_new(Vec::new(), columns.schema.clone(), Some(properties))?;
             writer.insert(new)
         }
@@ -95,21 +102,16 @@ fn write_points(
 }
 
 impl Columns {
-    fn new(tags: Vec<String>, fields: Vec<(String, FieldType)>, unit: TimeUnit) -> Self {
-        let time = DataType::Timestamp(unit, Some("UTC".into()));
-        let mut described = vec![Field::new("time", time, false)];
-        for tag in &tags {
-            let is_taken = tag == "time" || fields.iter().any(|(field, _)| field == tag);
-            let name = match is_taken {
-                true => format!("{TAG_PREFIX}{tag}"),
-                false => tag.clone(),
-            };
-            described.push(Field::new(name, DataType::Utf8, true));
-        }
-        let of_fields = fields.iter();
-        described.extend(of_fields.map(|(name, kind)| Field::new(name, data_type_of(*kind), true)));
+    fn new(
+        tags: Vec<String>,
+        fields: Vec<(String, FieldType)>,
+        unit: TimeUnit,
+        context: FileContext,
+    ) -> Self {
+        let mut columns = vec![ExportColumn::time(unit)];
+        columns.extend(name_columns(&tags, &fields, context));
         Self {
-            schema: Arc::new(Schema::new(described)),
+            schema: Arc::new(arrow_schema(&columns)),
             tags,
             fields,
             unit,
@@ -224,7 +226,12 @@ mod tests {
             ],
         };
         let fields = vec![("v".to_string(), FieldType::Float)];
-        let columns = Columns::new(vec!["v".into()], fields, TimeUnit::Microsecond);
+        let columns = Columns::new(
+            vec!["v".into()],
+            fields,
+            TimeUnit::Microsecond,
+            FileContext::Standalone,
+        );
         let batch = columns.batch(&points).unwrap();
         let names: Vec<_> = columns
             .schema

@@ -1,9 +1,15 @@
 //! The data files are plain Parquet that other programs can read on their own.
 
+mod copy;
+mod copy_model;
+mod engines;
+
 use std::process::Command;
 use std::time::Duration;
 
 use process_tests::{Node, Sandbox, tools, wait};
+
+use self::engines::{Engine, spark_time_conversion};
 
 /// Points of every type on two days, with one field that is often absent.
 fn points() -> String {
@@ -74,7 +80,7 @@ fn with_a_deleted_host() -> (Sandbox, Node) {
 /// must return the same counts as InfluxQL, although some points are deleted and others are in memory.
 #[test]
 fn listed_files_give_the_answers_of_the_node() {
-    let python = match tools::python(&["duckdb==1.3.2", "polars==1.31.0", "pyarrow==21.0.0"]) {
+    let python = match tools::python(tools::DUCKDB_ENVIRONMENTS[0]) {
         Ok(python) => python,
         Err(reason) => return tools::cannot_run("reading listed files", &reason),
     };
@@ -120,10 +126,48 @@ fn listed_files_give_the_answers_of_the_node() {
     }
 }
 
+/// The bounds lie half a microsecond from points, where an engine that rounds would select others. The directory has a
+/// quote in its name.
+#[test]
+fn statement_of_files_selects_exactly_the_time_range_in_every_engine() {
+    let copy = copy::ExportedNode::start();
+    let start_us = 1_600_000_000_000_000_i64;
+    let times: Vec<i64> = (0..200).map(|ms| start_us + ms * 1000).collect();
+    let mut lines: Vec<_> = times.iter().map(|us| format!("m v=1 {us}000")).collect();
+    // The first is before `--start`, and the second just before the point that is only in memory.
+    lines.push(format!("m v=2 {}600", start_us - 1));
+    lines.push(format!("m v=3 {}600", start_us + 999_999));
+    copy.node.client().write("db", &lines.join("\n"));
+    let run = |arguments: &[&str]| {
+        let arguments = [arguments, &["--db", "db", "--url", copy.node.url()]].concat();
+        let output = copy.sandbox.command(&arguments).output().expect("it runs");
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).expect("text")
+    };
+    run(&["compact", "--wait"]);
+    copy.write("m v=4", start_us + 1_000_000);
+    let root = copy.sandbox.path().join("it's");
+    std::os::unix::fs::symlink(copy.sandbox.data_dir(), &root).expect("a link");
+    let root = root.to_string_lossy();
+    for mut engine in Engine::all() {
+        let format = engine.name.to_lowercase();
+        let files = ["files", "--measurement", "m", "--format", &format];
+        let options = ["--start", "2020-09-13T12:26:40Z", "--root", &root];
+        let mut statement = run(&[&files[..], &options].concat());
+        if engine.name == "Spark" {
+            statement = format!("({statement}){}", spark_time_conversion());
+        }
+        let rows = engine.query(&statement);
+        let found: Vec<_> = rows.iter().filter_map(|row| row["time"].as_i64()).collect();
+        let expected = [&times[..], &[start_us + 999_999]].concat();
+        assert_eq!(found, expected, "{statement}");
+    }
+}
+
 /// Repeats `hyperbytedb export --parquet` to the same location, which DuckDB reads as one table.
 #[test]
 fn a_copy_in_parquet_follows_the_node() {
-    let python = match tools::python(&["duckdb==1.3.2", "polars==1.31.0", "pyarrow==21.0.0"]) {
+    let python = match tools::python(tools::DUCKDB_ENVIRONMENTS[0]) {
         Ok(python) => python,
         Err(reason) => return tools::cannot_run("reading a copy in Parquet", &reason),
     };

@@ -1,0 +1,138 @@
+//! One day of one measurement: the key of its file in a copy, and its download from the node.
+
+use std::fs::File;
+use std::io::{BufWriter, Write};
+use std::path::Path;
+
+use bytes::Bytes;
+use chrono::{DateTime, Utc};
+use hyper::Method;
+use node::export::{NO_POINTS, PARTITION_KEYS};
+use percent_encoding::percent_decode_str;
+
+use crate::connection::{Session, encode_parameter};
+use crate::export::LIMIT;
+use crate::output::Failed;
+
+const FILE_NAME: &str = "points.parquet";
+/// The last bytes of a Parquet file.
+const MAGIC: &[u8] = b"PAR1";
+/// The characters that Hive percent-encodes in directory names, in addition to control characters.
+const ESCAPED: &str = "\"#%'*/:=?\\{[]^";
+
+/// Identifies a file of a copy.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DayFile {
+    pub database: String,
+    pub policy: String,
+    pub measurement: String,
+    /// Formatted as `2026-01-31`.
+    pub date: String,
+}
+
+/// The key of a directory, with a slash at the end. `names` are the values of the first [`PARTITION_KEYS`].
+pub fn directory_key(names: &[&str]) -> String {
+    let mut key = String::new();
+    for (partition_key, name) in PARTITION_KEYS.iter().zip(names) {
+        key.extend([partition_key, "="]);
+        for letter in name.chars() {
+            if letter.is_ascii_control() || ESCAPED.contains(letter) {
+                key.push_str(&format!("%{:02X}", u32::from(letter)));
+            } else {
+                key.push(letter);
+            }
+        }
+        key.push('/');
+    }
+    key
+}
+
+impl DayFile {
+    /// Returns `None` for a file that no export has written.
+    pub fn from_key(key: &str) -> Option<Self> {
+        let mut names = key.split('/').map(|component| {
+            let (_, name) = component.split_once('=')?;
+            Some(percent_decode_str(name).decode_utf8().ok()?.into_owned())
+        });
+        let file = Self {
+            database: names.next()??,
+            policy: names.next()??,
+            measurement: names.next()??,
+            date: names.next()??,
+        };
+        (file.key() == key).then_some(file)
+    }
+
+    pub fn key(&self) -> String {
+        directory_key(&[&self.database, &self.policy, &self.measurement, &self.date]) + FILE_NAME
+    }
+
+    /// The key of the directory with all days of the measurement.
+    pub fn measurement_directory(&self) -> String {
+        directory_key(&[&self.database, &self.policy, &self.measurement])
+    }
+
+    /// Saves the day's points to a path. Returns the size of the file, or 0 if there are no points.
+    pub fn download(
+        &self,
+        session: &mut Session,
+        timestamps: &str,
+        to: &Path,
+    ) -> Result<u64, Failed> {
+        let request = self.request(timestamps);
+        let reply = session.send(Method::GET, &request, "", Bytes::new(), LIMIT)?;
+        let body = session.accepted(reply)?;
+        let mut out = BufWriter::new(File::create(to)?);
+        let (mut length, mut end) = (0, Vec::new());
+        session.read(body, &mut |bytes| {
+            length += bytes.len() as u64;
+            end.extend_from_slice(&bytes[bytes.len().saturating_sub(MAGIC.len())..]);
+            let excess = end.len().saturating_sub(MAGIC.len());
+            end.drain(..excess);
+            out.write_all(bytes)
+        })?;
+        out.flush()?;
+        match end.as_slice() {
+            MAGIC => Ok(length),
+            _ if length == NO_POINTS.len() as u64 && NO_POINTS.ends_with(&end) => Ok(0),
+            _ => Err("the node broke off; its log says why".into()),
+        }
+    }
+
+    fn request(&self, timestamps: &str) -> String {
+        let mut path = format!(
+            "/api/v1/export?format=parquet&partitioned=true&db={}&rp={}&measurement={}&timestamps={timestamps}",
+            encode_parameter(&self.database),
+            encode_parameter(&self.policy),
+            encode_parameter(&self.measurement),
+        );
+        for (name, time) in [("start", "00:00:00Z"), ("end", "23:59:59.999999999Z")] {
+            let time = format!("{}T{time}", self.date);
+            // The first and last representable days are incomplete, so they have no such start or end.
+            let parsed = time.parse::<DateTime<Utc>>();
+            if parsed.is_ok_and(|time| time.timestamp_nanos_opt().is_some()) {
+                path.push_str(&format!("&{name}={}", encode_parameter(&time)));
+            }
+        }
+        path
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn key_is_escaped_like_hive_and_parses_back() {
+        let file = DayFile {
+            database: "a b/ü%".into(),
+            policy: "r".into(),
+            measurement: "date=1".into(),
+            date: "2026-01-31".into(),
+        };
+        let key = "db=a b%2Fü%25/rp=r/measurement=date%3D1/date=2026-01-31/points.parquet";
+        assert_eq!(file.key(), key);
+        assert_eq!(DayFile::from_key(key), Some(file));
+        assert_eq!(DayFile::from_key(&format!("{key}.crc")), None);
+    }
+}

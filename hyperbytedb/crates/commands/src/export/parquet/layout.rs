@@ -1,0 +1,212 @@
+//! Decides which columns the files of one measurement must have, so that engines can combine them by name.
+//!
+//! Files are written at different times, and meanwhile a field may change its type, or lose its name to another column.
+//! The rule for a copy is that a name has one type and one tag or field in all files. A file may lack columns.
+//!
+//! The node's current columns come first. Tags and fields that only files still have keep the type of the newest such
+//! file. Values that cannot be converted to the type of their field stay in a column of their own, such as `v_float`.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use node::export::{ColumnSource, ColumnType, ExportColumn, TakenNames};
+
+/// The columns that the files of a measurement may have.
+#[derive(Debug)]
+pub struct Layout {
+    /// The columns of a file that the node writes now.
+    current: Vec<ExportColumn>,
+    /// The main column of each tag and field.
+    main: BTreeMap<ColumnSource, ExportColumn>,
+    /// The names for values that do not have the type of their main column.
+    fallback_names: BTreeMap<(ColumnSource, ColumnType), String>,
+    /// Groups of current names that differ only in letter case.
+    case_variants: Vec<Vec<String>>,
+}
+
+impl Layout {
+    /// `files` has the columns of the existing files, from the oldest day to the newest.
+    pub fn new<'a>(
+        current: Vec<ExportColumn>,
+        files: impl Iterator<Item = &'a [ExportColumn]>,
+    ) -> Self {
+        let mut newest_types = BTreeMap::new();
+        let mut all_types = BTreeSet::new();
+        for column in files.flatten() {
+            newest_types.insert(&column.source, column.column_type);
+            all_types.insert((&column.source, column.column_type));
+        }
+        let mut taken = TakenNames::new(current.iter().map(|column| column.name.as_str()));
+        let mut main: BTreeMap<_, _> = current
+            .iter()
+            .map(|column| (column.source.clone(), column.clone()))
+            .collect();
+        for (source, column_type) in newest_types {
+            main.entry(source.clone()).or_insert_with(|| ExportColumn {
+                name: if taken.take(source.key()) {
+                    source.key().to_string()
+                } else {
+                    taken.take_unique(source.prefixed_name())
+                },
+                source: source.clone(),
+                column_type,
+            });
+        }
+        let mut fallback_names = BTreeMap::new();
+        for (source, column_type) in all_types {
+            // Every row needs its time in `time`.
+            if *source != ColumnSource::Time && main[source].column_type != column_type {
+                let name = taken.take_unique(format!("{}_{}", source.key(), column_type.name()));
+                fallback_names.insert((source.clone(), column_type), name);
+            }
+        }
+        Self {
+            case_variants: case_variants(&current),
+            current,
+            main,
+            fallback_names,
+        }
+    }
+
+    /// The columns of a file that the node writes now.
+    pub fn current(&self) -> &[ExportColumn] {
+        &self.current
+    }
+
+    /// The main column of a tag or field.
+    pub fn main_column(&self, source: &ColumnSource) -> Option<&ExportColumn> {
+        self.main.get(source)
+    }
+
+    /// The column for values that cannot be converted to the type of their main column.
+    pub fn fallback_column(&self, column: &ExportColumn) -> Option<ExportColumn> {
+        let key = (column.source.clone(), column.column_type);
+        Some(ExportColumn {
+            name: self.fallback_names.get(&key)?.clone(),
+            ..column.clone()
+        })
+    }
+
+    /// Returns true if a file with these columns can be combined with all other files that fit.
+    pub fn fits(&self, file: &[ExportColumn]) -> bool {
+        let column_fits = |column: &ExportColumn| {
+            self.main_column(&column.source) == Some(column)
+                || self.fallback_column(column).as_ref() == Some(column)
+        };
+        // DuckDB tells such names apart by their order in each file, so it mixes them up if a file has only some.
+        let has_all_or_none = |names: &Vec<String>| {
+            let present = file.iter().filter(|column| names.contains(&column.name));
+            [0, names.len()].contains(&present.count())
+        };
+        file.iter().all(column_fits) && self.case_variants.iter().all(has_all_or_none)
+    }
+}
+
+fn case_variants(columns: &[ExportColumn]) -> Vec<Vec<String>> {
+    let mut groups: HashMap<String, Vec<String>> = HashMap::new();
+    for column in columns {
+        let group = groups.entry(column.name.to_lowercase()).or_default();
+        group.push(column.name.clone());
+    }
+    let groups = groups.into_values();
+    groups.filter(|names| names.len() > 1).collect()
+}
+
+/// Works out the tags and fields of a file from a version that did not record them.
+///
+/// Such a file has `time`, the tags, and then the fields. A tag is in `tag_KEY` if another column has its key. That
+/// leaves the strings after the last certain tag, which may be either; the node's current columns decide.
+pub fn infer_columns(file: &[(String, ColumnType)], current: &[ExportColumn]) -> Vec<ExportColumn> {
+    let is_current = |source: ColumnSource| current.iter().any(|column| column.source == source);
+    let mut previous_tag: Option<&str> = None;
+    let mut in_fields = false;
+    let mut columns = Vec::new();
+    for (index, (name, column_type)) in file.iter().enumerate() {
+        let displaced_key = name.strip_prefix("tag_").filter(|key| {
+            *key == "time" || file[index + 1..].iter().any(|(other, _)| other == key)
+        });
+        let key = displaced_key.unwrap_or(name);
+        let source = if index == 0 {
+            ColumnSource::Time
+        } else {
+            let is_only_field = is_current(ColumnSource::Field(key.to_string()))
+                && !is_current(ColumnSource::Tag(key.to_string()));
+            // Tags are sorted by key, and every file has a field.
+            in_fields |= *column_type != ColumnType::String
+                || previous_tag.is_some_and(|previous| previous >= key)
+                || index + 1 == file.len()
+                || (displaced_key.is_none() && is_only_field);
+            previous_tag = Some(key);
+            if in_fields {
+                ColumnSource::Field(name.clone())
+            } else {
+                ColumnSource::Tag(key.to_string())
+            }
+        };
+        columns.push(ExportColumn {
+            name: name.clone(),
+            source,
+            column_type: *column_type,
+        });
+    }
+    columns
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ColumnType::{Float, Integer, Microseconds};
+
+    fn field(name: &str, key: &str, column_type: ColumnType) -> ExportColumn {
+        ExportColumn {
+            name: name.into(),
+            source: ColumnSource::Field(key.into()),
+            column_type,
+        }
+    }
+
+    #[test]
+    fn dropped_field_keeps_type_of_newest_file() {
+        let (old, new) = ([field("v", "v", Integer)], [field("v", "v", Float)]);
+        let layout = Layout::new(Vec::new(), [&old[..], &new[..]].into_iter());
+        assert!(!layout.fits(&old));
+        assert!(layout.fits(&new));
+        assert!(layout.fits(&[field("v_integer", "v", Integer)]));
+    }
+
+    #[test]
+    fn fallback_column_yields_to_new_field_of_its_name() {
+        let file = [field("v_float", "v", Float)];
+        let current = vec![field("v", "v", Integer), field("v_float", "v_float", Float)];
+        let layout = Layout::new(current, [&file[..]].into_iter());
+        assert!(!layout.fits(&file));
+        assert_eq!(layout.fallback_column(&file[0]).unwrap().name, "v_float_");
+    }
+
+    #[test]
+    fn file_with_one_of_two_case_variants_does_not_fit() {
+        let current = vec![field("V", "V", Float), field("v", "v", Float)];
+        let layout = Layout::new(current.clone(), std::iter::empty());
+        assert!(layout.fits(&current));
+        assert!(!layout.fits(&current[1..]));
+    }
+
+    #[test]
+    fn columns_of_old_file_are_inferred_from_order_and_current_fields() {
+        let string = ColumnType::String;
+        let file = [
+            ("time", Microseconds),
+            ("date", string),
+            ("tag_v", string),
+            ("w", string),
+            ("x", Float),
+            ("v", string),
+        ];
+        let file = file.map(|(name, column_type)| (name.to_string(), column_type));
+        let columns = infer_columns(&file, &[field("w", "w", string)]);
+        let sources = columns.iter().map(|column| column.source.prefixed_name());
+        assert_eq!(
+            sources.collect::<Vec<_>>().join(" "),
+            "time tag_date tag_v field_w field_x field_v"
+        );
+    }
+}

@@ -1,0 +1,205 @@
+//! Reads the columns of an exported file, and rewrites a file so that it fits a [`Layout`].
+//!
+//! Only days that the node no longer has are rewritten this way. Such a file is the only copy of its points, so no value
+//! may change: a column is converted only if every value can be converted back.
+
+use std::fs::File;
+use std::path::Path;
+use std::sync::Arc;
+
+use arrow_array::cast::AsArray;
+use arrow_array::types::{TimestampMicrosecondType, TimestampNanosecondType};
+use arrow_array::{Array, ArrayRef, RecordBatch, new_null_array};
+use arrow_schema::ArrowError;
+use node::export::{
+    COLUMNS_METADATA_KEY, ColumnType, ExportColumn, arrow_schema, writer_properties,
+};
+use parquet::arrow::ArrowWriter;
+use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
+use parquet::errors::ParquetError;
+
+use super::layout::{Layout, infer_columns};
+
+/// A file that cannot be read or rewritten.
+#[derive(Debug, thiserror::Error)]
+pub enum RewriteError {
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+    #[error(transparent)]
+    Parquet(#[from] ParquetError),
+    #[error(transparent)]
+    Arrow(#[from] ArrowError),
+    #[error("its column {0} was not written by an export; move the file out of the copy")]
+    ForeignColumn(String),
+    #[error(
+        "its times have nanoseconds, and the node no longer has its points; export with --timestamps ns, or to another \
+         place"
+    )]
+    TimePrecision,
+}
+
+/// The outcome of [`rewrite`].
+#[derive(Debug, Default)]
+pub struct RewrittenFile {
+    pub columns: Vec<ExportColumn>,
+    /// The columns that were created for values which could not be converted.
+    pub new_fallbacks: Vec<ExportColumn>,
+}
+
+/// A column of the new file, and the index of the old file's column that has its values.
+type ColumnMapping = (ExportColumn, Option<usize>);
+
+fn open(path: &Path) -> Result<ParquetRecordBatchReaderBuilder<File>, RewriteError> {
+    Ok(ParquetRecordBatchReaderBuilder::try_new(File::open(path)?)?)
+}
+
+/// Reads the columns of a file from its footer. `current` helps with files that do not describe their columns.
+pub fn read_columns(
+    path: &Path,
+    current: &[ExportColumn],
+) -> Result<Vec<ExportColumn>, RewriteError> {
+    let schema = open(path)?.schema().clone();
+    let mut stored = Vec::new();
+    for field in schema.fields() {
+        let column_type = ColumnType::from_data_type(field.data_type())
+            .ok_or_else(|| RewriteError::ForeignColumn(field.name().clone()))?;
+        stored.push((field.name().clone(), column_type));
+    }
+    let description = schema.metadata().get(COLUMNS_METADATA_KEY);
+    let described = description.and_then(|json| serde_json::from_str(json).ok());
+    // Another program may have changed the columns and kept the metadata.
+    let is_accurate = |columns: &Vec<ExportColumn>| {
+        let described = columns.iter().map(|c| (c.name.clone(), c.column_type));
+        described.eq(stored.iter().cloned())
+    };
+    let described = described.filter(is_accurate);
+    Ok(described.unwrap_or_else(|| infer_columns(&stored, current)))
+}
+
+/// Writes the rows of the file `from`, which has these `columns`, to `to` with the columns of the layout.
+pub fn rewrite(
+    from: &Path,
+    columns: &[ExportColumn],
+    layout: &Layout,
+    to: &Path,
+) -> Result<RewrittenFile, RewriteError> {
+    let (mappings, new_fallbacks) = map_columns(from, columns, layout)?;
+    let new_columns: Vec<_> = mappings.iter().map(|(column, _)| column.clone()).collect();
+    let schema = Arc::new(arrow_schema(&new_columns));
+    let file = File::create(to)?;
+    let mut writer = ArrowWriter::try_new(file, schema.clone(), Some(writer_properties()))?;
+    for batch in open(from)?.build()? {
+        let batch = batch?;
+        let arrays = mappings.iter().map(|(column, index)| {
+            let Some(index) = index else {
+                let data_type = column.column_type.data_type();
+                return Ok(new_null_array(&data_type, batch.num_rows()));
+            };
+            convert_exactly(batch.column(*index), column.column_type)
+                .ok_or_else(|| ArrowError::CastError(format!("{} has changed", column.name)))
+        });
+        let arrays = arrays.collect::<Result<_, _>>()?;
+        writer.write(&RecordBatch::try_new(schema.clone(), arrays)?)?;
+    }
+    writer.close()?;
+    Ok(RewrittenFile {
+        columns: new_columns,
+        new_fallbacks,
+    })
+}
+
+/// Scans a file to choose the new column for each column that has values. Also returns the new fallback columns.
+fn map_columns(
+    path: &Path,
+    columns: &[ExportColumn],
+    layout: &Layout,
+) -> Result<(Vec<ColumnMapping>, Vec<ExportColumn>), RewriteError> {
+    let mut has_values = vec![false; columns.len()];
+    let mut targets: Vec<_> = columns
+        .iter()
+        .map(|column| layout.main_column(&column.source))
+        .collect();
+    for batch in open(path)?.build()? {
+        let batch = batch?;
+        let states = has_values.iter_mut().zip(&mut targets);
+        for (values, (has_values, target)) in batch.columns().iter().zip(states) {
+            *has_values |= values.null_count() < values.len();
+            *target = target.filter(|main| convert_exactly(values, main.column_type).is_some());
+        }
+    }
+    let current = layout.current().iter();
+    let mut mappings: Vec<ColumnMapping> = current.map(|column| (column.clone(), None)).collect();
+    let mut new_fallbacks = Vec::new();
+    for (index, column) in columns.iter().enumerate() {
+        if !has_values[index] {
+            continue;
+        }
+        let target = if let Some(main) = targets[index] {
+            main.clone()
+        } else {
+            let fallback = layout.fallback_column(column);
+            let fallback = fallback.ok_or(RewriteError::TimePrecision)?;
+            new_fallbacks.extend((fallback != *column).then(|| fallback.clone()));
+            fallback
+        };
+        match mappings.iter_mut().find(|(column, _)| *column == target) {
+            Some((_, Some(_))) => return Err(RewriteError::ForeignColumn(column.name.clone())),
+            Some((_, source)) => *source = Some(index),
+            None => mappings.push((target, Some(index))),
+        }
+    }
+    Ok((mappings, new_fallbacks))
+}
+
+/// Returns `None` if a value would change.
+fn convert_exactly(values: &ArrayRef, to: ColumnType) -> Option<ArrayRef> {
+    let from = ColumnType::from_data_type(values.data_type())?;
+    if from == to {
+        return Some(values.clone());
+    }
+    if values.null_count() == values.len() {
+        return Some(new_null_array(&to.data_type(), values.len()));
+    }
+    let converted = convert(values, from, to)?;
+    (*convert(&converted, to, from)? == **values).then_some(converted)
+}
+
+/// Converts between numbers, or between units of time. Values that are out of range become null.
+fn convert(values: &ArrayRef, from: ColumnType, to: ColumnType) -> Option<ArrayRef> {
+    match (from, to) {
+        (ColumnType::Microseconds, ColumnType::Nanoseconds) => {
+            let times = values.as_primitive_opt::<TimestampMicrosecondType>()?;
+            let times = times.unary_opt::<_, TimestampNanosecondType>(|us| us.checked_mul(1000));
+            Some(Arc::new(times.with_timezone("UTC")))
+        }
+        (ColumnType::Nanoseconds, ColumnType::Microseconds) => {
+            let times = values.as_primitive_opt::<TimestampNanosecondType>()?;
+            let times = times.unary::<_, TimestampMicrosecondType>(|ns| ns.div_euclid(1000));
+            Some(Arc::new(times.with_timezone("UTC")))
+        }
+        _ => storage::convert(values, &to.data_type()).ok(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use arrow_array::{Float64Array, Int64Array};
+
+    #[test]
+    fn numbers_are_converted_only_without_loss() {
+        let integers = |value| -> ArrayRef { Arc::new(Int64Array::from(vec![None, Some(value)])) };
+        let floats = |value| -> ArrayRef { Arc::new(Float64Array::from(vec![None, Some(value)])) };
+        for (values, to, expected) in [
+            (integers(3), ColumnType::Float, Some(floats(3.0))),
+            (floats(3.0), ColumnType::Integer, Some(integers(3))),
+            (integers((1 << 53) + 1), ColumnType::Float, None),
+            (integers(i64::MAX), ColumnType::Float, None),
+            (integers(-1), ColumnType::Unsigned, None),
+            (floats(2.5), ColumnType::Integer, None),
+            (floats(1.0), ColumnType::String, None),
+        ] {
+            assert_eq!(convert_exactly(&values, to), expected, "{values:?}");
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! The record of what a copy contains, which lets a repeated export skip unchanged days.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::rc::Rc;
+
+use node::export::ExportColumn;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::output::Failed;
+use crate::store::Store;
+
+/// Other programs ignore files with this prefix.
+const STATE_KEY: &str = "_export.json";
+
+/// The contents of an export location.
+#[derive(Default, Serialize, Deserialize)]
+pub struct CopyState {
+    /// The `--timestamps` of the last export. Only earlier versions read it, and they require it.
+    pub timestamps: String,
+    /// The exported days by key, with the state of their points at the time; empty if it is unknown.
+    pub days: BTreeMap<String, String>,
+    /// Days whose points have expired in the node, or are about to. Their files keep their points.
+    #[serde(default)]
+    pub expired: BTreeSet<String>,
+    /// The creation versions of the exported databases.
+    #[serde(default)]
+    pub databases: BTreeMap<String, u64>,
+    #[serde(default)]
+    pub columns: FileColumns,
+}
+
+/// The columns of files by key: a cache of their footers. Files with equal columns share them, also when stored.
+#[derive(Default)]
+pub struct FileColumns {
+    by_key: BTreeMap<String, Rc<[ExportColumn]>>,
+    distinct: BTreeSet<Rc<[ExportColumn]>>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct FileGroup {
+    columns: Vec<ExportColumn>,
+    files: Vec<String>,
+}
+
+impl CopyState {
+    pub fn read(store: &Store) -> Result<Self, Failed> {
+        let Some(text) = store.read(STATE_KEY)? else {
+            return Ok(Self::default());
+        };
+        serde_json::from_slice(&text).map_err(|error| {
+            format!("{STATE_KEY}: {error}; remove it to export everything again").into()
+        })
+    }
+
+    pub fn write(&self, store: &Store) -> Result<(), Failed> {
+        store.put(STATE_KEY, &mut |path| {
+            fs::write(path, serde_json::to_vec(self)?)?;
+            Ok(true)
+        })
+    }
+}
+
+impl FileColumns {
+    pub fn get(&self, key: &str) -> Option<&[ExportColumn]> {
+        self.by_key.get(key).map(Rc::as_ref)
+    }
+
+    pub fn insert(&mut self, key: &str, columns: &[ExportColumn]) {
+        let shared = self.share(columns);
+        self.by_key.insert(key.to_string(), shared);
+    }
+
+    pub fn remove(&mut self, key: &str) {
+        self.by_key.remove(key);
+    }
+
+    pub fn retain(&mut self, keep: impl Fn(&str) -> bool) {
+        self.by_key.retain(|key, _| keep(key));
+    }
+
+    /// The files below a directory, whose key ends with a slash, in the order of their keys.
+    pub fn below<'a>(
+        &'a self,
+        directory: &'a str,
+    ) -> impl Iterator<Item = (&'a String, &'a [ExportColumn])> {
+        let files = self.by_key.range(directory.to_string()..);
+        files
+            .take_while(move |(key, _)| key.starts_with(directory))
+            .map(|(key, columns)| (key, columns.as_ref()))
+    }
+
+    fn share(&mut self, columns: &[ExportColumn]) -> Rc<[ExportColumn]> {
+        if let Some(shared) = self.distinct.get(columns) {
+            return shared.clone();
+        }
+        let shared: Rc<[ExportColumn]> = columns.into();
+        self.distinct.insert(shared.clone());
+        shared
+    }
+}
+
+impl Serialize for FileColumns {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut groups: BTreeMap<&Rc<[ExportColumn]>, Vec<String>> = BTreeMap::new();
+        for (key, columns) in &self.by_key {
+            groups.entry(columns).or_default().push(key.clone());
+        }
+        serializer.collect_seq(groups.into_iter().map(|(columns, files)| FileGroup {
+            columns: columns.to_vec(),
+            files,
+        }))
+    }
+}
+
+impl<'de> Deserialize<'de> for FileColumns {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut all = Self::default();
+        for group in Vec::<FileGroup>::deserialize(deserializer)? {
+            let shared = all.share(&group.columns);
+            let files = group.files.into_iter();
+            all.by_key.extend(files.map(|key| (key, shared.clone())));
+        }
+        Ok(all)
+    }
+}

@@ -1,0 +1,265 @@
+//! The columns of exported Parquet files: their names, and the tag or field that each one contains.
+//!
+//! A column is usually named after its tag or field. That fails where a tag and a field share a name, and in a
+//! partitioned copy, where engines replace a column by the directory key of the same name. Such a column gets a prefix.
+//! Because the name alone then no longer identifies the content, each file describes its columns in its metadata.
+
+use std::collections::{HashMap, HashSet};
+
+use arrow_schema::{DataType, Field, Schema, TimeUnit};
+use points::FieldType;
+use serde::{Deserialize, Serialize};
+
+/// The keys of the directories of a partitioned copy, from the outermost to the innermost.
+pub const PARTITION_KEYS: [&str; 4] = ["db", "rp", "measurement", "date"];
+/// The key in a file's Arrow schema whose value is its [`ExportColumn`]s as JSON.
+pub const COLUMNS_METADATA_KEY: &str = "hyperbytedb.export.columns";
+const TIME: &str = "time";
+
+/// What a column contains.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ColumnSource {
+    Time,
+    /// Sorts before tags, so that a field keeps a name that both have.
+    Field(String),
+    Tag(String),
+}
+
+/// The type of a column.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ColumnType {
+    Microseconds,
+    Nanoseconds,
+    Float,
+    Integer,
+    Unsigned,
+    String,
+    Boolean,
+}
+
+/// A column of an exported file.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ExportColumn {
+    pub name: String,
+    pub source: ColumnSource,
+    #[serde(rename = "type")]
+    pub column_type: ColumnType,
+}
+
+/// Where a file is read, which decides the names that its columns must avoid.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FileContext {
+    Standalone,
+    /// Below directories named after [`PARTITION_KEYS`].
+    Partitioned,
+}
+
+impl ColumnSource {
+    /// The key of the tag or field.
+    #[must_use]
+    pub fn key(&self) -> &str {
+        match self {
+            Self::Time => TIME,
+            Self::Field(key) | Self::Tag(key) => key,
+        }
+    }
+
+    /// The name of the column if its key is not available.
+    #[must_use]
+    pub fn prefixed_name(&self) -> String {
+        match self {
+            Self::Time => TIME.to_string(),
+            Self::Field(key) => format!("field_{key}"),
+            Self::Tag(key) => format!("tag_{key}"),
+        }
+    }
+}
+
+impl ColumnType {
+    const ALL: [Self; 7] = [
+        Self::Microseconds,
+        Self::Nanoseconds,
+        Self::Float,
+        Self::Integer,
+        Self::Unsigned,
+        Self::String,
+        Self::Boolean,
+    ];
+
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Microseconds => "microseconds",
+            Self::Nanoseconds => "nanoseconds",
+            Self::Float => "float",
+            Self::Integer => "integer",
+            Self::Unsigned => "unsigned",
+            Self::String => "string",
+            Self::Boolean => "boolean",
+        }
+    }
+
+    #[must_use]
+    pub fn data_type(self) -> DataType {
+        match self {
+            Self::Microseconds => DataType::Timestamp(TimeUnit::Microsecond, Some("UTC".into())),
+            Self::Nanoseconds => DataType::Timestamp(TimeUnit::Nanosecond, Some("UTC".into())),
+            Self::Float => DataType::Float64,
+            Self::Integer => DataType::Int64,
+            Self::Unsigned => DataType::UInt64,
+            Self::String => DataType::Utf8,
+            Self::Boolean => DataType::Boolean,
+        }
+    }
+
+    /// Returns `None` for a type that exports never write.
+    #[must_use]
+    pub fn from_data_type(data_type: &DataType) -> Option<Self> {
+        let mut types = Self::ALL.into_iter();
+        types.find(|candidate| candidate.data_type() == *data_type)
+    }
+}
+
+impl From<FieldType> for ColumnType {
+    fn from(field_type: FieldType) -> Self {
+        match field_type {
+            FieldType::Float => Self::Float,
+            FieldType::Integer => Self::Integer,
+            FieldType::Unsigned => Self::Unsigned,
+            FieldType::String => Self::String,
+            FieldType::Boolean => Self::Boolean,
+        }
+    }
+}
+
+impl ExportColumn {
+    /// The first column of every file.
+    #[must_use]
+    pub fn time(unit: TimeUnit) -> Self {
+        Self {
+            name: TIME.to_string(),
+            source: ColumnSource::Time,
+            column_type: match unit {
+                TimeUnit::Nanosecond => ColumnType::Nanoseconds,
+                _ => ColumnType::Microseconds,
+            },
+        }
+    }
+}
+
+impl FileContext {
+    fn reserves(self, name: &str) -> bool {
+        match self {
+            Self::Standalone => name == TIME,
+            Self::Partitioned => {
+                let name = name.to_lowercase();
+                name == TIME || PARTITION_KEYS.contains(&name.as_str())
+            }
+        }
+    }
+}
+
+/// The names that a new column must avoid. Letter case is ignored, as DuckDB, Spark and Trino ignore it.
+#[derive(Debug)]
+pub struct TakenNames(HashSet<String>);
+
+impl TakenNames {
+    /// These names, `time` and the partition keys.
+    pub fn new<'a>(names: impl Iterator<Item = &'a str>) -> Self {
+        let reserved = PARTITION_KEYS.into_iter().chain([TIME]);
+        Self(names.chain(reserved).map(str::to_lowercase).collect())
+    }
+
+    /// Takes a name. Returns false if it was taken already.
+    pub fn take(&mut self, name: &str) -> bool {
+        self.0.insert(name.to_lowercase())
+    }
+
+    /// Takes a name, with as many underscores appended as are needed to make it unique.
+    pub fn take_unique(&mut self, mut name: String) -> String {
+        while !self.take(&name) {
+            name.push('_');
+        }
+        name
+    }
+}
+
+/// The columns after `time`: the tags, then the fields, both in the given order.
+#[must_use]
+pub fn name_columns(
+    tags: &[String],
+    fields: &[(String, FieldType)],
+    context: FileContext,
+) -> Vec<ExportColumn> {
+    let field_keys: HashSet<&str> = fields.iter().map(|(key, _)| key.as_str()).collect();
+    let keys = tags.iter().map(String::as_str);
+    let mut taken = TakenNames::new(keys.chain(field_keys.iter().copied()));
+    let tags = tags
+        .iter()
+        .map(|key| (ColumnSource::Tag(key.clone()), ColumnType::String));
+    let fields = fields
+        .iter()
+        .map(|(key, field_type)| (ColumnSource::Field(key.clone()), (*field_type).into()));
+    let columns = tags.chain(fields).map(|(source, column_type)| {
+        let key = source.key();
+        let yields_to_field = matches!(source, ColumnSource::Tag(_)) && field_keys.contains(key);
+        let name = if yields_to_field || context.reserves(key) {
+            taken.take_unique(source.prefixed_name())
+        } else {
+            key.to_string()
+        };
+        ExportColumn {
+            name,
+            source,
+            column_type,
+        }
+    });
+    columns.collect()
+}
+
+/// The Arrow schema of a file with these columns, which describes them in its metadata.
+#[must_use]
+pub fn arrow_schema(columns: &[ExportColumn]) -> Schema {
+    let fields = columns.iter().map(|column| {
+        let is_nullable = column.source != ColumnSource::Time;
+        Field::new(&column.name, column.column_type.data_type(), is_nullable)
+    });
+    let description = serde_json::json!(columns).to_string();
+    let metadata = HashMap::from([(COLUMNS_METADATA_KEY.to_string(), description)]);
+    Schema::new_with_metadata(fields.collect::<Vec<_>>(), metadata)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names(tags: &[&str], fields: &[&str], context: FileContext) -> Vec<String> {
+        let tags: Vec<_> = tags.iter().map(ToString::to_string).collect();
+        let fields = fields.iter().map(|key| (key.to_string(), FieldType::Float));
+        let columns = name_columns(&tags, &fields.collect::<Vec<_>>(), context);
+        columns.into_iter().map(|column| column.name).collect()
+    }
+
+    #[test]
+    fn partition_keys_get_prefix_only_in_partitioned_copy() {
+        let (tags, fields) = (["DB", "date", "host"], ["Date", "Time", "rp"]);
+        assert_eq!(
+            names(&tags, &fields, FileContext::Partitioned).join(" "),
+            "tag_DB tag_date host field_Date field_Time field_rp"
+        );
+        assert_eq!(
+            names(&tags, &fields, FileContext::Standalone).join(" "),
+            "DB date host Date Time rp"
+        );
+    }
+
+    #[test]
+    fn prefixed_name_avoids_other_columns_in_any_letter_case() {
+        assert_eq!(
+            names(&["tag_v", "v"], &["TAG_V_", "v"], FileContext::Standalone),
+            ["tag_v", "tag_v__", "TAG_V_", "v"]
+        );
+    }
+}

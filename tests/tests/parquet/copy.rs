@@ -1,0 +1,279 @@
+//! Repeated runs of `export --parquet` keep a copy that every engine reads correctly.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::{Command, Output};
+
+use process_tests::bucket_service::BucketService;
+use process_tests::{Node, Sandbox, tools};
+use serde_json::{Value, json};
+
+use super::engines::Engine;
+
+pub const DAY_US: i64 = 86_400_000_000;
+/// Noon of 2020-01-01 and of 2020-02-01, in microseconds.
+const JANUARY: i64 = 1_577_880_000_000_000;
+const FEBRUARY: i64 = JANUARY + 31 * DAY_US;
+
+/// A node with the database `db`, and a directory to which it is exported.
+pub struct ExportedNode {
+    pub node: Node,
+    pub sandbox: Sandbox,
+}
+
+impl ExportedNode {
+    pub fn start() -> Self {
+        Self::start_in(Sandbox::new())
+    }
+
+    fn start_in(sandbox: Sandbox) -> Self {
+        let node = sandbox.start();
+        node.client().run("CREATE DATABASE db");
+        Self { node, sandbox }
+    }
+
+    pub fn write(&self, line: &str, time_us: i64) {
+        let line = format!("{line} {time_us}000");
+        self.node.client().write("db", &line);
+    }
+
+    pub fn execute(&self, statement: &str) {
+        eprintln!("{statement}");
+        let response = self.node.client().query("db", statement);
+        assert!(!response.to_string().contains("\"error\""), "{response}");
+    }
+
+    /// Lets the points expire that are older than a number of days.
+    pub fn keep_days(&self, days: i64) {
+        self.execute(&format!(
+            "ALTER RETENTION POLICY autogen ON db DURATION {days}d"
+        ));
+    }
+
+    fn command(&self, options: &[&str]) -> Command {
+        eprintln!("export {options:?}");
+        let export = ["export", "--parquet", "--db", "db", "--to", "copy"];
+        let arguments = [&export[..], &["--url", self.node.url()], options].concat();
+        self.sandbox.command(&arguments)
+    }
+
+    pub fn export(&self, options: &[&str]) -> String {
+        tools::run(&mut self.command(options))
+    }
+
+    /// Runs an export that is killed just before it puts its `nth` file in place, if it has that many.
+    pub fn export_until_killed(&self, nth: u64) {
+        let export = self.command(&[]);
+        let strace = tools::program("strace", "strace").expect("strace");
+        let inject = format!("inject=/^rename:signal=KILL:when={nth}");
+        let mut command = self
+            .sandbox
+            .command_of(&strace, &["-e", "trace=/^rename", "-e", &inject]);
+        command.arg(export.get_program()).args(export.get_args());
+        let Output { status, stderr, .. } = command.output().expect("strace runs");
+        let log = String::from_utf8_lossy(&stderr);
+        assert!(
+            status.success() || log.contains("killed by SIGKILL"),
+            "{log}"
+        );
+    }
+
+    pub fn directory(&self, measurement: &str) -> PathBuf {
+        let relative = format!("copy/db=db/rp=autogen/measurement={measurement}");
+        self.sandbox.path().join(relative)
+    }
+
+    /// Asserts that every engine reads these rows of `m`, whose files agree on their types.
+    fn assert_rows(&self, expected: &Value) {
+        let mut engines = Engine::all();
+        engines[0].assert_types_agree(&self.directory("m"));
+        for engine in &mut engines {
+            let rows = json!(engine.read_copy(&self.directory("m")));
+            assert_eq!(with_floats(&rows), with_floats(expected), "{}", engine.name);
+        }
+    }
+}
+
+/// ClickHouse prints the float 1.0 as `1`.
+fn with_floats(value: &Value) -> Value {
+    match value {
+        Value::Number(number) => json!(number.as_f64()),
+        Value::Array(values) => values.iter().map(with_floats).collect(),
+        Value::Object(row) => row
+            .iter()
+            .map(|(name, cell)| (name, with_floats(cell)))
+            .collect(),
+        other => other.clone(),
+    }
+}
+
+pub fn now_us() -> i64 {
+    let now = std::time::UNIX_EPOCH.elapsed().expect("a time after 1970");
+    i64::try_from(now.as_secs()).expect("seconds") * 1_000_000
+}
+
+#[test]
+fn widened_field_is_rewritten_also_outside_of_the_time_range() {
+    let copy = ExportedNode::start();
+    copy.write("m v=1i", JANUARY);
+    copy.export(&[]);
+    copy.write("m v=2.5,w=true", FEBRUARY);
+    copy.export(&["--start", "2020-02-01T00:00:00Z"]);
+    copy.assert_rows(&json!([
+        {"time": JANUARY, "v": 1},
+        {"time": FEBRUARY, "v": 2.5, "w": true},
+    ]));
+}
+
+#[test]
+fn new_field_leaves_earlier_files_alone() {
+    let copy = ExportedNode::start();
+    copy.write("m v=1", JANUARY);
+    copy.export(&[]);
+    copy.write("m,host=a v=2,w=3", FEBRUARY);
+    assert!(copy.export(&[]).starts_with("1 file, "));
+}
+
+#[test]
+fn columns_named_like_directory_keys_survive() {
+    let copy = ExportedNode::start();
+    copy.write(
+        "m,date=a,DB=b,measurement=c,tag_date=d rp=1,Date=2,Time=3",
+        JANUARY,
+    );
+    copy.export(&[]);
+    copy.assert_rows(&json!([{
+        "time": JANUARY, "tag_date_": "a", "tag_DB": "b", "tag_measurement": "c", "tag_date": "d",
+        "field_rp": 1, "field_Date": 2, "field_Time": 3,
+    }]));
+    // A single file has no directories around it.
+    let single = "/api/v1/export?db=db&rp=autogen&measurement=m&format=parquet";
+    let path = copy.sandbox.path().join("single.parquet");
+    fs::write(&path, copy.node.client().get(single).body).unwrap();
+    let rows = Engine::duckdb().query(&format!("SELECT date FROM '{}'", path.display()));
+    assert_eq!(json!(rows), json!([{"date": "a"}]));
+}
+
+#[test]
+fn duckdb_keeps_apart_fields_that_differ_only_in_case() {
+    let copy = ExportedNode::start();
+    copy.write("m v=1", JANUARY);
+    copy.export(&[]);
+    copy.write("m V=2,v=3", FEBRUARY);
+    copy.export(&[]);
+    let expected = json!([{"time": JANUARY, "v_1": 1.0}, {"time": FEBRUARY, "V": 2.0, "v_1": 3.0}]);
+    for packages in tools::DUCKDB_ENVIRONMENTS {
+        let mut duckdb = Engine::start("DuckDB", packages, None);
+        assert_eq!(json!(duckdb.read_copy(&copy.directory("m"))), expected);
+    }
+}
+
+#[test]
+fn export_killed_after_new_type_is_repaired_when_type_returns() {
+    let copy = ExportedNode::start();
+    copy.write("m v=1i", JANUARY);
+    copy.write("m v=2i", FEBRUARY);
+    copy.export(&[]);
+    copy.execute("ALTER MEASUREMENT m ALTER FIELD v TYPE string");
+    copy.export_until_killed(3);
+    copy.execute("ALTER MEASUREMENT m ALTER FIELD v TYPE integer");
+    copy.export(&[]);
+    copy.assert_rows(&json!([{"time": JANUARY, "v": 1}, {"time": FEBRUARY, "v": 2}]));
+}
+
+#[test]
+fn killed_export_leaves_no_visible_partial_file() {
+    let copy = ExportedNode::start();
+    copy.write("m v=1", JANUARY);
+    copy.export(&[]);
+    copy.write("m v=2", JANUARY);
+    copy.export_until_killed(2);
+    let entries = fs::read_dir(copy.directory("m").join("date=2020-01-01")).unwrap();
+    let mut names: Vec<_> = entries.map(|entry| entry.unwrap().file_name()).collect();
+    names.sort();
+    assert_eq!(names, [".points.parquet.part", "points.parquet"]);
+    copy.assert_rows(&json!([{"time": JANUARY, "v": 1}]));
+}
+
+#[test]
+fn expired_day_with_nanoseconds_fails_export_in_microseconds() {
+    let copy = ExportedNode::start();
+    copy.node
+        .client()
+        .write("db", &format!("m v=1 {JANUARY}001"));
+    copy.write("m v=2", now_us());
+    copy.export(&["--timestamps", "ns"]);
+    copy.keep_days(30);
+    let output = copy.command(&[]).output().unwrap();
+    let message = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(3), "{message}");
+    assert!(message.contains("date=2020-01-01") && message.contains("--timestamps ns"));
+    copy.export(&["--timestamps", "ns"]);
+    Engine::duckdb().assert_types_agree(&copy.directory("m"));
+}
+
+#[test]
+fn expired_day_in_bucket_is_converted_once() {
+    let bucket = BucketService::s3s().expect("a bucket");
+    let copy = ExportedNode::start_in(bucket.configure(Sandbox::new()));
+    let config = copy.sandbox.write_config();
+    let export = || {
+        let export = [
+            "export",
+            "--parquet",
+            "--db",
+            "db",
+            "--to",
+            "s3://files/copy",
+        ];
+        let mut command = copy.sandbox.command(&export);
+        tools::run(
+            command
+                .args(["--url", copy.node.url(), "--config"])
+                .arg(&config),
+        )
+    };
+    copy.write("a:b v=1i", JANUARY);
+    export();
+    copy.keep_days(30);
+    copy.write("a:b v=2.5", now_us());
+    assert!(export().starts_with("2 files, "));
+    assert_eq!(export(), "0 files, 0 B\n");
+    let key = "copy/db=db/rp=autogen/measurement=a%3Ab/date=2020-01-01/points.parquet";
+    let path = copy.sandbox.path().join("january.parquet");
+    fs::write(&path, bucket.read(key)).unwrap();
+    let rows = Engine::duckdb().query(&format!("SELECT v FROM '{}'", path.display()));
+    assert_eq!(json!(rows), json!([{"v": 1.0}]));
+}
+
+/// `old_copy` was written by a version that recorded no columns. It exported `m,date=a,x=b v=1i,w=0.5` in January, and
+/// again after `m,date=c v=2.5` in February.
+#[test]
+fn expired_days_of_earlier_version_are_repaired_without_loss() {
+    let copy = ExportedNode::start();
+    let fixture = process_tests::beside("tests/parquet/old_copy");
+    let location = copy.sandbox.path().join("copy");
+    tools::run(Command::new("cp").arg("-r").arg(fixture).arg(&location));
+    // Makes this node's database the one that was exported.
+    let listing = copy
+        .node
+        .client()
+        .get("/api/v1/export?db=db&format=days")
+        .json();
+    let state_path = location.join("_export.json");
+    let mut state: Value = serde_json::from_slice(&fs::read(&state_path).unwrap()).unwrap();
+    state["databases"]["db"] = listing["created"].clone();
+    fs::write(state_path, state.to_string()).unwrap();
+
+    let now = now_us();
+    copy.keep_days(30);
+    copy.write("m,x=d v=4,w=\"text\",x=5i", now);
+    let printed = copy.export(&[]);
+    assert!(printed.contains("now in the column w_float"), "{printed}");
+    copy.assert_rows(&json!([
+        {"time": JANUARY, "tag_date": "a", "tag_x": "b", "v": 1, "w_float": 0.5},
+        {"time": FEBRUARY, "tag_date": "c", "v": 2.5},
+        {"time": now, "tag_x": "d", "v": 4, "w": "text", "x": 5},
+    ]));
+    assert_eq!(copy.export(&[]), "0 files, 0 B\n");
+}

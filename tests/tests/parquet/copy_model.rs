@@ -1,0 +1,312 @@
+//! Random writes, deletes, type changes, renames and expiry between exports, compared with a model of the points.
+//!
+//! Every value names the tag or field that it was written to. So the test notices a value in a wrong column without
+//! repeating how the export names columns. `COPY_SEED` is the first seed, and `COPY_SEEDS` the number of seeds.
+
+use std::collections::BTreeMap;
+
+use process_tests::random::Random;
+use process_tests::setting;
+use serde_json::Value;
+
+use super::copy::{DAY_US, ExportedNode, now_us};
+use super::engines::{Engine, Row};
+
+const TAGS: [&str; 4] = ["host", "date", "v", "RP"];
+const FIELDS: [&str; 4] = ["v", "w", "Db", "tag_v"];
+/// The days with points, counted back from today. Each is in a shard group of its own, with its own field types.
+const AGES: [i64; 6] = [20, 40, 60, 80, 100, 120];
+const EXPORTS: usize = 20;
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum FieldType {
+    Integer,
+    Float,
+    Text,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+enum Cell {
+    /// Its thousands are the index of its field in [`FIELDS`].
+    Number(f64),
+    /// `tag:KEY` or `field:KEY`.
+    Text(String),
+}
+
+/// The cells of a point by `tag:KEY` or `field:KEY`.
+type Point = BTreeMap<String, Cell>;
+/// Points by their time in microseconds, which is unique.
+type Points = BTreeMap<i64, Point>;
+
+#[derive(Default)]
+struct FieldTypes {
+    declared: Option<FieldType>,
+    by_age: BTreeMap<i64, FieldType>,
+}
+
+struct Model {
+    copy: ExportedNode,
+    random: Random,
+    now: i64,
+    written: i64,
+    /// The days that have not expired.
+    ages: Vec<i64>,
+    live: Points,
+    types: BTreeMap<&'static str, FieldTypes>,
+    /// The expired points under each name that the measurement has had, `m0` to the current one.
+    expired: Vec<Points>,
+}
+
+impl Cell {
+    fn source(&self) -> String {
+        match self {
+            Self::Number(number) => format!("field:{}", FIELDS[*number as usize / 1000]),
+            Self::Text(text) => text.clone(),
+        }
+    }
+}
+
+impl Model {
+    fn new(seed: u64) -> Self {
+        Self {
+            copy: ExportedNode::start(),
+            random: Random::new(seed),
+            now: now_us(),
+            written: 0,
+            ages: AGES.to_vec(),
+            live: Points::new(),
+            types: BTreeMap::new(),
+            expired: vec![Points::new()],
+        }
+    }
+
+    fn measurement(&self) -> String {
+        format!("m{}", self.expired.len() - 1)
+    }
+
+    fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
+        choices[self.random.below(choices.len())]
+    }
+
+    fn pick_age(&mut self) -> i64 {
+        self.ages[self.random.below(self.ages.len())]
+    }
+
+    fn day_start(&self, age: i64) -> i64 {
+        (self.now / DAY_US - age) * DAY_US
+    }
+
+    /// The type of a field on a day, chosen at its first write.
+    fn writable_type(&mut self, field: &'static str, age: i64) -> FieldType {
+        let number = self.pick(&[FieldType::Integer, FieldType::Integer, FieldType::Float]);
+        let first = self.pick(&[number, number, FieldType::Text]);
+        let types = self.types.entry(field).or_default();
+        let new = match types.by_age.values().next() {
+            None => first,
+            Some(FieldType::Text) => FieldType::Text,
+            Some(_) => number,
+        };
+        let of_day = *types.by_age.entry(age).or_insert(new);
+        types.declared.unwrap_or(of_day)
+    }
+
+    fn write(&mut self) {
+        let (age, field) = (self.pick_age(), self.random.below(FIELDS.len()));
+        let (tag, key) = (self.pick(&TAGS), FIELDS[field]);
+        self.written += 1;
+        let whole = field as i64 * 1000 + self.written;
+        let (text, cell) = match self.writable_type(key, age) {
+            FieldType::Integer => (format!("{whole}i"), Cell::Number(whole as f64)),
+            FieldType::Float => (format!("{whole}.5"), Cell::Number(whole as f64 + 0.5)),
+            FieldType::Text => (
+                format!("\"field:{key}\""),
+                Cell::Text(format!("field:{key}")),
+            ),
+        };
+        let time = self.day_start(age) + self.written;
+        let line = format!("{},{tag}=tag:{tag} {key}={text}", self.measurement());
+        eprintln!("{line} {time}000");
+        let reply = self
+            .copy
+            .node
+            .client()
+            .try_write("db", &format!("{line} {time}000"));
+        let reply = reply.expect("a response");
+        // A field whose values have all expired or been deleted keeps its type for a while, on every day.
+        if reply.text().contains("field type conflict") {
+            return;
+        }
+        assert_eq!(reply.status, 204, "{}", reply.text());
+        let cells = [cell, Cell::Text(format!("tag:{tag}"))];
+        self.live
+            .insert(time, cells.map(|cell| (cell.source(), cell)).into());
+    }
+
+    /// A field that has values in the node.
+    fn pick_field(&mut self) -> Option<&'static str> {
+        let field = self.pick(&FIELDS);
+        let source = format!("field:{field}");
+        let mut points = self.live.values();
+        points
+            .any(|point| point.contains_key(&source))
+            .then_some(field)
+    }
+
+    fn change(&mut self) {
+        let name = self.measurement();
+        let alter = format!("ALTER MEASUREMENT {name}");
+        match (self.random.below(24), self.pick_field()) {
+            (0..=3, Some(field)) => {
+                self.copy
+                    .execute(&format!("{alter} DROP FIELD \"{field}\""));
+                self.types.remove(field);
+                let source = format!("field:{field}");
+                self.live.retain(|_, point| !point.contains_key(&source));
+            }
+            (4..=7, Some(field)) => {
+                let (keyword, declared) =
+                    self.pick(&[("integer", FieldType::Integer), ("float", FieldType::Float)]);
+                let types = self.types.entry(field).or_default();
+                if !types
+                    .by_age
+                    .values()
+                    .any(|of_day| *of_day == FieldType::Text)
+                {
+                    types.declared = Some(declared);
+                    let statement = format!("{alter} ALTER FIELD \"{field}\" TYPE {keyword} FORCE");
+                    self.copy.execute(&statement);
+                }
+            }
+            (8, Some(_)) => {
+                self.expired.push(Points::new());
+                self.copy
+                    .execute(&format!("{alter} RENAME TO {}", self.measurement()));
+            }
+            (9, Some(_)) => {
+                let age = self.pick_age();
+                let day = self.day_start(age)..self.day_start(age - 1);
+                let range = format!("time >= {}000 AND time < {}000", day.start, day.end);
+                self.copy
+                    .execute(&format!("DELETE FROM {name} WHERE {range}"));
+                self.live.retain(|time, _| !day.contains(time));
+            }
+            _ => self.write(),
+        }
+    }
+
+    /// The points as queries return them.
+    fn visible_points(&self) -> Points {
+        let mut points = self.live.clone();
+        for (source, cell) in points.values_mut().flatten() {
+            let types = source.strip_prefix("field:").map(|key| &self.types[key]);
+            let declared = types.and_then(|types| types.declared);
+            if let (Some(FieldType::Integer), Cell::Number(number)) = (declared, cell) {
+                *number = number.trunc();
+            }
+        }
+        points
+    }
+
+    /// Lets the oldest day expire, which the copy must be up to date with.
+    fn expire_oldest_day(&mut self) {
+        let age = self.ages.pop().expect("a day");
+        let cutoff = self.day_start(age - 1);
+        let mut points = self.visible_points();
+        points.retain(|time, _| *time < cutoff);
+        self.expired.last_mut().expect("a name").extend(points);
+        self.live.retain(|time, _| *time >= cutoff);
+        self.copy.keep_days(age - 10);
+    }
+
+    fn has_files(&self, measurement: &str) -> bool {
+        let days = std::fs::read_dir(self.copy.directory(measurement));
+        let mut days = days.into_iter().flatten().flatten();
+        days.any(|day| day.path().join("points.parquet").exists())
+    }
+
+    fn export_one_day(&mut self, duckdb: &mut Engine) {
+        let age = self.pick_age();
+        let time = format!("@{}", self.day_start(age) / 1_000_000);
+        let mut date = std::process::Command::new("date");
+        let date = process_tests::tools::run(date.args(["-u", "+%F", "-d", &time]));
+        let [start, end] = ["00:00:00", "23:59:59"].map(|time| format!("{}T{time}Z", date.trim()));
+        self.copy.export(&["--start", &start, "--end", &end]);
+        if self.has_files(&self.measurement()) {
+            duckdb.assert_types_agree(&self.copy.directory(&self.measurement()));
+        }
+    }
+
+    fn export_and_compare(&self, engines: &mut [Engine], turn: usize) {
+        self.copy.export(&[]);
+        for (index, expired) in self.expired.iter().enumerate() {
+            let name = format!("m{index}");
+            let mut expected = expired.clone();
+            if name == self.measurement() {
+                expected.extend(self.visible_points());
+            }
+            assert_eq!(self.has_files(&name), !expected.is_empty(), "{name}");
+            if !expected.is_empty() {
+                let directory = self.copy.directory(&name);
+                engines[0].assert_types_agree(&directory);
+                let engine = &mut engines[turn % engines.len()];
+                let points = self.points_in(&engine.read_copy(&directory));
+                assert_eq!(points, expected, "{name} in {}", engine.name);
+            }
+        }
+    }
+
+    /// Asserts that each column has one tag or field, and that points which the node has are in one column for each.
+    fn points_in(&self, rows: &[Row]) -> Points {
+        let mut sources = BTreeMap::new();
+        let mut live_columns = BTreeMap::new();
+        let mut points = Points::new();
+        for row in rows {
+            let time = row["time"].as_i64().expect("a time");
+            let mut point = Point::new();
+            for (column, value) in row.iter().filter(|(column, _)| *column != "time") {
+                let cell = match value {
+                    Value::String(text) => Cell::Text(text.clone()),
+                    number => Cell::Number(number.as_f64().expect("a number")),
+                };
+                let source = cell.source();
+                assert_eq!(*sources.entry(column).or_insert(source.clone()), source);
+                if self.live.contains_key(&time) {
+                    assert_eq!(
+                        *live_columns.entry(source.clone()).or_insert(column),
+                        column
+                    );
+                }
+                point.insert(source, cell);
+            }
+            assert_eq!(points.insert(time, point), None, "a point occurs twice");
+        }
+        points
+    }
+}
+
+#[test]
+fn copy_matches_model_after_random_changes() {
+    let mut engines = Engine::all();
+    let first = setting::number("COPY_SEED", 1);
+    for seed in first..first + setting::number("COPY_SEEDS", 2) {
+        eprintln!("COPY_SEED={seed}");
+        let mut model = Model::new(seed);
+        for turn in 0..EXPORTS {
+            for _ in 0..model.random.between(2, 7) {
+                model.change();
+            }
+            match model.random.below(5) {
+                0 => model.copy.export_until_killed(model.random.between(1, 5)),
+                1 => model.export_one_day(&mut engines[0]),
+                other => {
+                    model.export_and_compare(&mut engines, turn);
+                    if other == 2 && model.ages.len() > 2 {
+                        model.expire_oldest_day();
+                    }
+                }
+            }
+        }
+        model.export_and_compare(&mut engines, 0);
+        assert_eq!(model.copy.export(&[]), "0 files, 0 B\n");
+    }
+}

@@ -1,0 +1,115 @@
+//! The engines that read exported files, each in a Python process, with the statements of docs/outgrow.md.
+
+use std::io::{BufRead, BufReader, Write};
+use std::path::Path;
+use std::process::{Child, ChildStdout, Command, Stdio};
+
+use process_tests::{setting, tools};
+use serde_json::{Map, Value};
+
+const MANUAL: &str = include_str!("../../../docs/outgrow.md");
+/// The measurement that the manual's statements read.
+const DOCUMENTED_DIRECTORY: &str = "copy/db=demo/rp=autogen/measurement=weather";
+
+/// The cells of a row that are not null, by column. `time` is in microseconds.
+pub type Row = Map<String, Value>;
+
+pub struct Engine {
+    /// As in the manual's table.
+    pub name: &'static str,
+    process: Child,
+    output: BufReader<ChildStdout>,
+}
+
+impl Engine {
+    /// Both versions of DuckDB, and ClickHouse. `make spark` adds Spark.
+    pub fn all() -> Vec<Self> {
+        let [oldest, current] = tools::DUCKDB_ENVIRONMENTS;
+        let library = tools::engine_library();
+        let mut engines = vec![
+            Self::start("DuckDB", oldest, None),
+            Self::start("DuckDB", current, None),
+            Self::start("ClickHouse", current, Some(&library)),
+        ];
+        if setting::number("WITH_SPARK", 0) == 1 {
+            tools::program("java", "default-jre-headless").expect("Java for Spark");
+            engines.push(Self::start("Spark", &["pyspark==4.3.0"], None));
+        }
+        engines
+    }
+
+    /// The current DuckDB.
+    pub fn duckdb() -> Self {
+        Self::start("DuckDB", tools::DUCKDB_ENVIRONMENTS[1], None)
+    }
+
+    pub fn start(name: &'static str, packages: &[&str], library: Option<&Path>) -> Self {
+        let python = tools::python(packages).expect("a Python with the engine");
+        let mut process = Command::new(python)
+            .arg(process_tests::beside("tests/parquet/query_engine.py"))
+            .arg(name)
+            .args(library)
+            .env("SPARK_LOCAL_IP", "127.0.0.1")
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .expect("Python starts");
+        let output = BufReader::new(process.stdout.take().expect("a pipe"));
+        Self {
+            name,
+            process,
+            output,
+        }
+    }
+
+    pub fn query(&mut self, statement: &str) -> Vec<Row> {
+        let input = self.process.stdin.as_mut().expect("a pipe");
+        writeln!(input, "{}", Value::from(statement)).expect("the engine runs");
+        let mut line = String::new();
+        self.output.read_line(&mut line).expect("text");
+        let rows = serde_json::from_str::<Vec<Row>>(&line);
+        let mut rows = rows.unwrap_or_else(|_| panic!("{} failed: {statement}", self.name));
+        for row in &mut rows {
+            row.retain(|_, value| !value.is_null());
+        }
+        rows.sort_by_key(|row| row.get("time").and_then(Value::as_i64));
+        rows
+    }
+
+    /// Reads the directory of a measurement as the manual says, without the columns that come from directory names.
+    pub fn read_copy(&mut self, directory: &Path) -> Vec<Row> {
+        let prefix = format!("| {} | `", self.name);
+        let line = MANUAL.lines().find_map(|line| line.strip_prefix(&prefix));
+        let (statement, _) = line.and_then(|line| line.split_once('`')).expect(&prefix);
+        let statement = statement.replace(DOCUMENTED_DIRECTORY, &directory.to_string_lossy());
+        let mut rows = self.query(&statement);
+        for row in &mut rows {
+            row.retain(|name, _| !["db", "rp", "measurement", "date"].contains(&name.as_str()));
+        }
+        rows
+    }
+
+    /// Asserts that each column has one type in all files. Only for DuckDB.
+    pub fn assert_types_agree(&mut self, directory: &Path) {
+        let conflicts = self.query(&format!(
+            "SELECT name FROM parquet_schema('{}/*/*.parquet') GROUP BY name \
+             HAVING count(DISTINCT (type, converted_type, logical_type)) > 1",
+            directory.display()
+        ));
+        assert_eq!(conflicts, [], "columns with several types");
+    }
+}
+
+impl Drop for Engine {
+    fn drop(&mut self) {
+        // Waiting closes the input, which ends the process. A failure has shown in `query`.
+        let _status = self.process.wait();
+    }
+}
+
+/// The expression with which the manual converts Spark's `time` of the node's own files.
+pub fn spark_time_conversion() -> &'static str {
+    let mut code = MANUAL.split('`');
+    code.find(|code| code.starts_with(".withColumn("))
+        .expect("a conversion in the manual")
+}
