@@ -235,8 +235,8 @@ fn expired_day_in_bucket_is_converted_once() {
     };
     copy.write("a:b v=1i", JANUARY);
     export();
-    copy.keep_days(30);
     copy.write("a:b v=2.5", now_us());
+    copy.keep_days(30);
     assert!(export().starts_with("2 files, "));
     assert_eq!(export(), "0 files, 0 B\n");
     let key = "copy/db=db/rp=autogen/measurement=a%3Ab/date=2020-01-01/points.parquet";

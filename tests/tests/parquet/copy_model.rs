@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use process_tests::random::Random;
-use process_tests::setting;
+use process_tests::{setting, tools};
 use serde_json::Value;
 
 use super::copy::{DAY_US, ExportedNode, now_us};
@@ -228,7 +228,7 @@ impl Model {
         let age = self.pick_age();
         let time = format!("@{}", self.day_start(age) / 1_000_000);
         let mut date = std::process::Command::new("date");
-        let date = process_tests::tools::run(date.args(["-u", "+%F", "-d", &time]));
+        let date = tools::run(date.args(["-u", "+%F", "-d", &time]));
         let [start, end] = ["00:00:00", "23:59:59"].map(|time| format!("{}T{time}Z", date.trim()));
         self.copy.export(&["--start", &start, "--end", &end]);
         if self.has_files(&self.measurement()) {
@@ -306,6 +306,9 @@ fn copy_matches_model_after_random_changes() {
                 }
             }
         }
+        // Otherwise a compaction could change days between the last two exports.
+        let compact = ["compact", "--wait", "--url", model.copy.node.url()];
+        tools::run(&mut model.copy.sandbox.command(&compact));
         model.export_and_compare(&mut engines, 0);
         assert_eq!(model.copy.export(&[]), "0 files, 0 B\n");
     }

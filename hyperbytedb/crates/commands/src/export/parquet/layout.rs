@@ -3,8 +3,9 @@
 //! Files are written at different times, and meanwhile a field may change its type, or lose its name to another column.
 //! The rule for a copy is that a name has one type and one tag or field in all files. A file may lack columns.
 //!
-//! The node's current columns come first. Tags and fields that only files still have keep the type of the newest such
-//! file. Values that cannot be converted to the type of their field stay in a column of their own, such as `v_float`.
+//! The node's current columns come first. Tags and fields that only files still have keep the type that they have in the
+//! newest such file, and its name if that is free. Values that cannot be converted to the type of their field stay in a
+//! column of their own, such as `v_float`.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -29,10 +30,10 @@ impl Layout {
         current: Vec<ExportColumn>,
         files: impl Iterator<Item = &'a [ExportColumn]>,
     ) -> Self {
-        let mut newest_types = BTreeMap::new();
+        let mut newest = BTreeMap::new();
         let mut all_types = BTreeSet::new();
         for column in files.flatten() {
-            newest_types.insert(&column.source, column.column_type);
+            newest.insert(&column.source, column);
             all_types.insert((&column.source, column.column_type));
         }
         let mut taken = TakenNames::new(current.iter().map(|column| column.name.as_str()));
@@ -40,17 +41,17 @@ impl Layout {
             .iter()
             .map(|column| (column.source.clone(), column.clone()))
             .collect();
-        for (source, column_type) in newest_types {
-            main.entry(source.clone()).or_insert_with(|| ExportColumn {
-                name: if taken.take(source.key()) {
-                    source.key().to_string()
-                } else {
-                    taken.take_unique(source.prefixed_name())
-                },
-                source: source.clone(),
-                column_type,
-            });
-        }
+        newest.retain(|source, _| !main.contains_key(*source));
+        let (named, displaced): (Vec<_>, Vec<_>) = newest
+            .into_values()
+            .cloned()
+            .partition(|column| taken.take(&column.name));
+        let renamed = displaced.into_iter().map(|column| ExportColumn {
+            name: taken.take_unique(column.source.prefixed_name()),
+            ..column
+        });
+        let remaining = named.into_iter().chain(renamed);
+        main.extend(remaining.map(|column| (column.source.clone(), column)));
         let mut fallback_names = BTreeMap::new();
         for (source, column_type) in all_types {
             // Every row needs its time in `time`.
@@ -171,6 +172,12 @@ mod tests {
         assert!(!layout.fits(&old));
         assert!(layout.fits(&new));
         assert!(layout.fits(&[field("v_integer", "v", Integer)]));
+    }
+
+    #[test]
+    fn dropped_field_keeps_its_column_name() {
+        let file = [field("field_v", "v", Float)];
+        assert!(Layout::new(Vec::new(), [&file[..]].into_iter()).fits(&file));
     }
 
     #[test]

@@ -148,6 +148,15 @@ fn map_columns(
             None => mappings.push((target, Some(index))),
         }
     }
+    // An empty column may be what gives a dropped field its type. Without it, the next export would find another layout.
+    for column in columns {
+        if let Some(main) = layout.main_column(&column.source)
+            && main.column_type == column.column_type
+            && mappings.iter().all(|(mapped, _)| mapped != main)
+        {
+            mappings.push((main.clone(), None));
+        }
+    }
     Ok((mappings, new_fallbacks))
 }
 
