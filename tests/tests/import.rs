@@ -370,11 +370,7 @@ fn csv_that_leaves_something_open_writes_nothing_and_says_what() {
     );
     assert!(place.rows("SHOW MEASUREMENTS").is_empty());
     for (name, content, told) in [
-        (
-            "table",
-            &b"time,v\n2026-01-31,1\n"[..],
-            "--csv --measurement",
-        ),
+        ("table", &b"time,city\n2026-01-31,Oslo\n"[..], "--tags"),
         ("a.json", b"{\"results\": []}", "JSON"),
         ("a.parquet", b"PAR1\x15\x04", "Parquet"),
         ("a.xlsx", b"PK\x03\x04\x14\0xl/workbook.xml", "spreadsheet"),
@@ -394,7 +390,8 @@ fn what_query_prints_can_be_imported() {
     let place = Place::new();
     place.client().write(
         "d",
-        "m,h=a,z=b\\,c v=1.5,s=\"x, y\" 1700000000000000000\nm,h=b v=2 1700000000000000000",
+        "m,h=a,z=b\\,c v=1.5,s=\"x, y\" 1700000000000000000\nm,h=b v=2 1700000000000000000\n\
+         m,h=c\\,z\\=d s=\"-\" 1700000000000000000\nm,h=e s=\"\" 1700000000000000000",
     );
     let statement = "SELECT * FROM m GROUP BY *";
     let before = place.client().query("d", statement);
@@ -404,4 +401,167 @@ fn what_query_prints_can_be_imported() {
     let said = place.import(&path, &[]);
     assert_eq!(said.status, Some(0), "{said:?}");
     assert_eq!(place.client().query("d", statement), before);
+}
+
+#[test]
+fn csv_summary_counts_what_is_stored_and_lost_values_exit_with_3() {
+    let place = Place::new();
+    let rows = "time,a,b\n2026-01-31 12:00,1,\n2026-01-31 13:00,2,NaN\n2026-01-31 14:00,,\n\
+        2026-01-31T12:00:00Z,1,5\n";
+    let said = place.run(&["import", &place.file("meter.csv", rows), "--db", "d"]);
+    assert_eq!(said.status, Some(0), "{said:?}");
+    let summary = "4 rows read, 2 points stored, 3 values stored, 1 point replaced, 1 row without values, \
+        1 cell marked as missing\n";
+    assert!(said.out.ends_with(summary), "{said:?}");
+    assert_eq!(
+        place.rows("SELECT count(a), count(b) FROM meter")[0][1..],
+        [json!(2), json!(1)]
+    );
+
+    let path = place.file("lossy.csv", format!("{rows}2026-01-31T14:00:00+01:00,3,\n"));
+    let said = place.import(&path, &["--tags", ""]);
+    assert_eq!(said.status, Some(3), "{said:?}");
+    assert!(
+        said.out
+            .contains("5 rows read, 2 points stored, 3 values stored, 2 points replaced"),
+        "{said:?}"
+    );
+    assert!(
+        said.errors.contains("1 row has") && said.errors.contains("line 6 replaces line 3"),
+        "{said:?}"
+    );
+
+    let url = "/api/v1/import?db=d&tags=,&file_name=upload.csv";
+    let body = fs::read(path).expect("the file");
+    let reply = place
+        .client()
+        .send("POST", url, &[], &body[..])
+        .expect("a response");
+    let uploaded: Value = serde_json::from_str(&reply.text()).expect("JSON");
+    assert_eq!(
+        [&uploaded["csv"]["points"], &uploaded["csv"]["conflicts"]],
+        [2, 1],
+        "{uploaded}"
+    );
+    assert_eq!(place.rows("SELECT * FROM upload").len(), 2);
+}
+
+#[test]
+fn csv_summary_leaves_out_what_the_node_rejects() {
+    let place = Place::new();
+    place.client().write("d", "m b=true 1769860800000000000");
+    let path = place.file(
+        "m.csv",
+        "time,a,b\n2026-01-31 13:00,1,\n2026-01-31 14:00,2,3\n",
+    );
+    let said = place.import(&path, &[]);
+    assert_eq!(said.status, Some(3), "{said:?}");
+    assert!(
+        said.out
+            .contains("2 rows read, 1 point stored, 1 value stored"),
+        "{said:?}"
+    );
+    assert_eq!(place.rows("SELECT a FROM m").len(), 1);
+
+    let path = place.file("u.csv", "#datatype unsignedLong,time\nn,t\n1,1\n");
+    let said = place.import(&path, &[]);
+    assert_eq!(said.status, Some(3), "{said:?}");
+    assert!(
+        said.out.contains("0 points stored, 0 values stored"),
+        "{said:?}"
+    );
+    assert!(said.errors.contains("write.unsigned_integers"), "{said:?}");
+    assert_eq!(
+        place.import(&path, &["--types", "n=integer"]).status,
+        Some(0)
+    );
+}
+
+#[test]
+fn csv_of_the_http_api_imports_to_the_same_series() {
+    let place = Place::new();
+    place.client().write(
+        "d",
+        "m,a\\ b=living\\ room,z=b\\,c\\=d v=1.234,s=\" x \" 1700000000000000000",
+    );
+    let statement = "SELECT * FROM m GROUP BY *";
+    let before = place.client().query("d", statement);
+    let url = "/query?db=d&q=SELECT+*+FROM+m+GROUP+BY+*";
+    let reply = place
+        .client()
+        .send("GET", url, &[("Accept", "application/csv")], "");
+    let path = place.file("api.csv", reply.expect("a response").text());
+    place.client().run("DROP DATABASE d; CREATE DATABASE d");
+    assert_eq!(place.import(&path, &[]).status, Some(0));
+    assert_eq!(place.client().query("d", statement), before);
+}
+
+#[test]
+fn retention_policy_option_applies_to_every_format() {
+    let place = Place::new();
+    place
+        .client()
+        .run("CREATE RETENTION POLICY p ON d DURATION INF REPLICATION 1");
+    let export = "# DML\n# CONTEXT-DATABASE:e\n# CONTEXT-RETENTION-POLICY:autogen\nm v=3 3\n";
+    for (command, name, content, options) in [
+        ("write", "lines", "m v=1 1\n", &["--rp", "p"][..]),
+        (
+            "import",
+            "m.csv",
+            "time,v\n2,2\n",
+            &["--retention-policy", "p", "--precision", "ns"],
+        ),
+        ("import", "export", export, &["--rp", "p"]),
+    ] {
+        let said =
+            place.run(&[&[command, &place.file(name, content), "--db", "d"], options].concat());
+        assert_eq!(said.status, Some(0), "{said:?}");
+    }
+    assert_eq!(
+        place.rows("SELECT v FROM p.m"),
+        [1, 2, 3].map(|n| [json!(n), json!(n)])
+    );
+    let two_policies = format!("{export}# CONTEXT-RETENTION-POLICY:year\nm v=4 3\n");
+    for (content, options, reason) in [
+        (two_policies.as_str(), ["--rp", "p"], "would merge"),
+        ("m v=5 5\n", ["--rp", "absent"], "absent"),
+        ("m v=6 6\n", ["--timezone", "-05:00"], "options for CSV"),
+    ] {
+        let said = place.import(&place.file("refused", content), &options);
+        assert!(
+            said.status == Some(1) && said.errors.contains(reason),
+            "{said:?}"
+        );
+    }
+    assert_eq!(place.rows("SELECT max(v) FROM p.m")[0][1], 3);
+    assert!(place.rows("SELECT v FROM autogen.m").is_empty());
+}
+
+#[test]
+fn resumed_import_keeps_its_options_and_its_failures() {
+    let place = Place::new();
+    let rows: String = (0..25_000)
+        .map(|n| format!("{},{n}\n", 1_769_860_800 + n))
+        .collect();
+    let path = place.file("m.csv", format!("time,v\n0 x,1\n{rows}"));
+    let import = ["import", "--db", "d", "--path", &path, "--resume"];
+    let mut slow = place.command(&[&import[..], &["--pps", "100"]].concat());
+    let mut child = slow.stdout(Stdio::null()).spawn().expect("it runs");
+    let progress = place.sandbox.path().join("m.csv.progress");
+    wait::until("the first rows", Duration::from_secs(30), || {
+        progress.exists().then_some(())
+    });
+    child.kill().expect("it is killed");
+    child.wait().expect("it has ended");
+    let said = place.run(&[&import[..], &["--types", "v=integer"]].concat());
+    assert!(
+        said.status == Some(1) && said.errors.contains("other options"),
+        "{said:?}"
+    );
+    let said = place.run(&import);
+    assert!(
+        said.status == Some(3) && said.errors.contains("before the import was interrupted"),
+        "{said:?}"
+    );
+    assert_eq!(place.rows("SELECT count(v) FROM m")[0][1], 25_000);
 }

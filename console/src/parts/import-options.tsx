@@ -13,13 +13,16 @@ const FORMAT: Option = { name: 'csv', label: 'Format', choices: { false: 'line p
 const ENCODING: Option = { name: 'encoding', label: 'Encoding', hint: 'utf-8, cp1252, …' }
 
 const CSV: Option[] = [
-  { name: 'measurement', label: 'Measurement' },
+  { name: 'measurement', label: 'Measurement', hint: 'the name of the file' },
   { name: 'tags', label: 'Columns that are tags', hint: 'city,sensor' },
   { name: 'time', label: 'Column with the time', hint: 'found by its name' },
   { name: 'time-format', label: 'Form of the time', hint: 'dmy, mdy, ymd, s, ms, …' },
   { name: 'timezone', label: 'Time zone', hint: 'UTC' },
+  { name: 'ambiguous-time', label: 'Repeated hour', hint: 'earlier, later' },
+  { name: 'period-start', label: 'Times are periods', choices: { false: 'no', true: 'yes, store their start' } },
   { name: 'delimiter', label: 'Between cells', hint: 'found by itself' },
   { name: 'decimal', label: 'Before decimals', hint: 'found by itself' },
+  { name: 'accounting', label: 'Accounting format', choices: { false: 'no', true: '(3.5) and 3.5- are negative' } },
   { name: 'missing', label: 'Stands for no value', hint: 'n/a,-' },
   { name: 'types', label: 'Types of fields', hint: 'code=string' },
   { name: 'columns', label: 'Names of all columns', hint: 'if there is no header' },
@@ -44,7 +47,8 @@ interface Props {
 /** Each has the name and the meaning that it has in `hyperbytedb import`. */
 export function ImportOptions({ options, onChange }: Props) {
   const set = (name: string) => (event: { currentTarget: { value: string } }) =>
-    onChange({ ...options, [name]: event.currentTarget.value })
+    // The options of the other format are hidden, so they must not stay in effect.
+    onChange({ ...(name === 'csv' ? {} : options), [name]: event.currentTarget.value })
   return (
     <div class="options">
       {[FORMAT, ...(options.csv === 'true' ? CSV : LINES)].map(({ name, label, hint, choices }) => (

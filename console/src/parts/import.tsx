@@ -42,7 +42,8 @@ export function Import({ source, target }: { source: Source; target: { db: strin
   useEffect(begin, [source])
   // The node has seen that it is a table.
   useEffect(() => {
-    if (question?.message.includes('--csv')) change({ ...options, csv: 'true' })
+    if (options.csv !== 'true' && /--(csv|measurement|time|tags)\b/.test(question?.message ?? ''))
+       change({ ...options, csv: 'true' })
   }, [question])
   const write = async () => {
     begin()
@@ -61,11 +62,7 @@ export function Import({ source, target }: { source: Source; target: { db: strin
       <ImportOptions options={options} onChange={change} />
       {preview && !written && (
         <>
-          {preview.warnings.map((warning) => (
-            <p key={warning} class="note">
-              {warning}
-            </p>
-          ))}
+          <Warnings {...preview} />
           <h3>{preview.points.length ? 'The first points' : 'No points'}</h3>
           {preview.points.length > 0 && (
             <pre class="statement" tabIndex={0}>
@@ -91,14 +88,29 @@ export function Import({ source, target }: { source: Source; target: { db: strin
 
 function Outcome({ answer, point, db }: Written & { db: string }) {
   const measurement = /^((?:\\.|[^\\, ])+)/.exec(point)?.[1]?.replace(/\\([, ])/g, '$1')
+  const { csv } = answer
   return (
     <div role="status">
-      <p class={`verdict ${answer.refused ? 'doubtful' : 'good'}`}>
-        {counted(answer.written, 'point')} written{answer.refused > 0 && `, ${counted(answer.refused, 'line')} refused`}
+      <p class={`verdict ${answer.refused || csv?.conflicts ? 'doubtful' : 'good'}`}>
+        {csv?.exact === false && 'At most '}
+        {counted(csv?.points ?? answer.written, 'point')} written{!!csv?.replaced && `, ${count(csv.replaced)} replaced`}{answer.refused > 0 && `, ${counted(answer.refused, 'line')} refused`}
         . {measurement && <a href={link('query', { db, range: 'all', q: latestPoints(measurement) })}>Look at them</a>}
       </p>
+      <Warnings {...answer} />
       <Refused {...answer} />
     </div>
+  )
+}
+
+function Warnings({ warnings }: Imported) {
+  return (
+    <>
+      {warnings.map((warning) => (
+        <p key={warning} class="note">
+          {warning}
+        </p>
+      ))}
+    </>
   )
 }
 

@@ -11,6 +11,8 @@ export interface Imported {
   /** Why lines were refused: the first one of each reason, and how many there are. */
   reasons: { line: number; lines: number; reason: string }[]
   warnings: string[]
+  /** What has become of the rows of a CSV file. In a conflict, a value was replaced by a different one. */
+  csv?: { rows: number; points: number; values: number; replaced: number; conflicts: number; exact: boolean }
 }
 
 export interface Source {
@@ -37,7 +39,7 @@ export async function importFile(
   const parameters = Object.fromEntries(given.map(([name, value]) => [name.replace('-', '_'), unquoted(value)]))
   const call = {
     method: 'POST',
-    parameters: { ...parameters, dry_run: String(isDry) },
+    parameters: { ...parameters, file_name: isCsv(source) ? source.name : '', dry_run: String(isDry) },
     body: source.content,
     signal,
   } as const

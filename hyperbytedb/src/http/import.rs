@@ -37,6 +37,11 @@ pub async fn handle(
         Some(((*name).to_string(), given?.to_string()))
     });
     let upload = Upload {
+        name: request
+            .parameters
+            .get("file_name")
+            .unwrap_or_default()
+            .to_string(),
         content: file,
         options: options.collect(),
     };

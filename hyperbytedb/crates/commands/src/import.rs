@@ -10,29 +10,32 @@ mod redirect;
 mod refused;
 mod send;
 mod statements;
+mod summary;
 mod upload;
 
 use std::fs::OpenOptions;
-use std::io::BufRead;
-use std::path::PathBuf;
+use std::io::{self, BufRead};
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Args;
 use crossbeam_channel::bounded;
 use encoding_rs::Encoding;
-use file_formats::{Dialect, Format, Plan, find_encoding};
+use file_formats::csv::Conflicts;
+use file_formats::{CsvOptions, Format, Plan, find_encoding};
 
 use super::connection::Connection;
 use super::output::{Failed, Partly, count, ended, print, warn};
 use csv::{CsvArguments, Rows};
-use input::Input;
+use input::{Input, Text};
 use lines::{Lines, Piece, Pieces};
 use order::Ended;
 use progress::{Mark, Progress};
 use read::{Undone, read_all};
 use refused::Refused;
 use send::{Shared, send_all};
+use summary::CsvSummary;
 
 pub use super::delivery::Answer;
 pub use statements::execute;
@@ -49,17 +52,23 @@ const SHOWN_POINTS: usize = 10;
 #[derive(Debug, Clone, Args)]
 pub struct Import {
     /// File to import, optionally compressed with gzip (`-` for standard input)
-    #[arg(long)]
-    path: PathBuf,
+    #[arg(required_unless_present = "path")]
+    file: Option<PathBuf>,
+    /// The file, as `influx -import` names it
+    #[arg(long, conflicts_with = "file")]
+    path: Option<PathBuf>,
     /// No effect: gzip is detected automatically
     #[arg(long)]
     compressed: bool,
-    /// Unit of timestamps in line protocol: ns, u, ms, s, m or h
-    #[arg(long, default_value = "ns")]
-    precision: String,
+    /// Unit of numeric timestamps: ns, u, ms, s, m or h (default: ns in line protocol, detected in CSV)
+    #[arg(long)]
+    precision: Option<String>,
     /// Database to write to; for an export, instead of the one that the file names
-    #[arg(long, alias = "db")]
+    #[arg(long, short, visible_alias = "db")]
     database: Option<String>,
+    /// Retention policy to write to; for an export, instead of the one that the file names
+    #[arg(long, visible_alias = "rp")]
+    retention_policy: Option<String>,
     /// Number of concurrent requests
     #[arg(long, default_value_t = 4)]
     workers: usize,
@@ -101,8 +110,11 @@ pub struct WriteLines {
     #[arg(default_value = "-")]
     file: PathBuf,
     /// Database to write to
-    #[arg(long, short, alias = "db")]
+    #[arg(long, short, visible_alias = "db")]
     database: String,
+    /// Retention policy to write to (default: that of the database)
+    #[arg(long, visible_alias = "rp")]
+    retention_policy: Option<String>,
     /// Unit of timestamps: ns, u, ms, s, m or h
     #[arg(long, default_value = "ns")]
     precision: String,
@@ -119,8 +131,9 @@ pub struct WriteLines {
 impl From<WriteLines> for Import {
     fn from(lines: WriteLines) -> Self {
         Self {
-            path: lines.file,
-            precision: lines.precision,
+            file: Some(lines.file),
+            precision: Some(lines.precision),
+            retention_policy: lines.retention_policy,
             database: Some(lines.database),
             workers: 2,
             rejected: lines.rejected,
@@ -157,10 +170,12 @@ impl Import {
     /// The settings for lines that do not come from a file.
     fn to(connection: Connection) -> Self {
         Self {
-            path: "-".into(),
+            file: None,
+            path: None,
             compressed: false,
-            precision: "ns".into(),
+            precision: None,
             database: None,
+            retention_policy: None,
             workers: 4,
             rejected: None,
             pps: 0,
@@ -173,16 +188,34 @@ impl Import {
         }
     }
 
+    fn path(&self) -> &Path {
+        self.file
+            .as_deref()
+            .or(self.path.as_deref())
+            .unwrap_or(Path::new("-"))
+    }
+
+    /// The unit of the times in line protocol.
+    fn precision(&self) -> &str {
+        self.precision.as_deref().unwrap_or("ns")
+    }
+
     fn run(&self) -> Result<(), Failed> {
-        let mut input = Input::new(&self.path, self.encoding);
+        let mut input = Input::new(self.path(), self.encoding);
         let name = input.name();
         self.read(&mut input, &mut |found| {
             found.notes.iter().for_each(|note| warn(note));
             let import = Self {
-                precision: found.precision.to_string(),
+                precision: Some(found.precision.to_string()),
                 ..self.clone()
             };
-            import.bring(found.pieces, found.length, &name)
+            if self.dry_run {
+                return preview(found.pieces);
+            }
+            let (progress, from) = self.open_progress()?;
+            import
+                .write(found.pieces, found.length, progress, from)?
+                .into_result(&name)
         })
     }
 
@@ -193,86 +226,76 @@ impl Import {
         take: &mut dyn FnMut(Found<'_>) -> Result<(), Failed>,
     ) -> Result<(), Failed> {
         let mut text = input.open()?;
-        let dialect = match text.format {
-            Format::Csv(Dialect::Table) if !self.csv.is_told() => {
-                return Err(input.failed(
-                    "it looks like CSV: `hyperbytedb import --csv --measurement NAME` takes that; --dry-run shows how it is read",
-                ));
-            }
-            Format::Csv(dialect) if self.notes == Notes::Followed => Some(dialect),
-            Format::Csv(_) => {
-                return Err(input.failed("it is CSV: `hyperbytedb import` takes that"));
-            }
-            Format::LineProtocol => self.csv.is_told().then_some(Dialect::Table),
-            Format::Other(other) => {
-                return Err(input.failed(format!("it is {}: {}", other.name, other.advice)));
-            }
-        };
-        let Some(dialect) = dialect else {
+        if !self.is_csv(input, &text)? {
             return take(Found {
                 pieces: &mut Lines::new(&mut text.text),
                 length: text.length,
-                precision: &self.precision,
+                precision: self.precision(),
                 notes: Vec::new(),
             });
+        }
+        let options = CsvOptions {
+            default_measurement: input.stem(),
+            precision: self.precision.clone(),
+            ..self.csv.options()
         };
-        let options = self.csv.options();
         input.keep(text)?;
-        let plan = Plan::of(input.open()?.text, dialect, &options);
-        let plan = plan.map_err(|error| input.failed(error))?;
-        let mut notes = Vec::new();
-        if let Some(column) = plan.nameless() {
-            notes.push(format!(
-                "column {column} has no name and is skipped; use --columns to name all columns"
-            ));
-        }
-        if let Some((first, second)) = plan.replaced() {
-            notes.push(format!(
-                "line {second} has the same time and tags as line {first} and replaces it; use --tags to name \
-                 the columns that distinguish them"
-            ));
-        }
-        let points = plan.points(input.open()?.text)?;
+        let open = || input.open().map(|text| text.text).map_err(io::Error::other);
+        let plan = Plan::new(open, &options).map_err(|error| input.failed(error))?;
         take(Found {
-            pieces: &mut Rows::new(points),
+            pieces: &mut Rows::new(&plan, open()?)?,
             length: None,
             precision: "ns",
-            notes,
+            notes: plan.notes(),
         })
     }
 
-    /// Writes all points, or prints the first ones in a dry run.
-    fn bring(
+    /// Decides between CSV and line protocol. Fails for other formats, and if the command or its options do not fit.
+    fn is_csv(&self, input: &Input, text: &Text) -> Result<bool, Failed> {
+        let is_csv = match text.format {
+            Format::Other(other) => {
+                return Err(input.failed(format!("it is {}: {}", other.name, other.advice)));
+            }
+            Format::Csv => true,
+            Format::LineProtocol => {
+                self.csv.forces_csv() || input.has_csv_extension() && !text.has_points
+            }
+        };
+        if is_csv && self.notes == Notes::Ignored {
+            return Err(input.failed("it is CSV; use `hyperbytedb import`"));
+        }
+        if !is_csv && !self.csv.is_empty() {
+            return Err(input.failed("it looks like line protocol, to which the options for CSV do not apply; add --csv if it is CSV"));
+        }
+        Ok(is_csv)
+    }
+
+    /// The progress file if the import is resumable, and the position to start from.
+    fn open_progress(&self) -> io::Result<(Option<Progress>, Mark)> {
+        if !self.resume {
+            return Ok((None, Mark::default()));
+        }
+        let encoding = self.encoding.map(Encoding::name);
+        let options = format!(
+            "{:?}",
+            (
+                &self.retention_policy,
+                &self.precision,
+                encoding,
+                self.csv.options()
+            )
+        );
+        Progress::open(self.path(), self.database.as_deref(), &options)
+    }
+
+    /// Writes all points from a position on, and prints the summary.
+    fn write(
         &self,
         pieces: &mut dyn Pieces,
         length: Option<u64>,
-        name: &str,
-    ) -> Result<(), Failed> {
-        if self.dry_run {
-            return show(pieces);
-        }
-        let (refused, undone) = self.write(pieces, length)?;
-        let mut left = Vec::new();
-        if refused > 0 {
-            let verb = if refused == 1 { "was" } else { "were" };
-            left.push(format!("{} {verb} refused", count(refused, "line")));
-        }
-        if undone.statements > 0 {
-            left.push(format!("{} failed", count(undone.statements, "statement")));
-        }
-        if let Some((line, error)) = undone.broken {
-            left.push(format!(
-                "{name} ends unexpectedly after line {line}: {error}"
-            ));
-        }
-        match left.is_empty() {
-            true => Ok(()),
-            false => Err(Partly(left.join("; ")).into()),
-        }
-    }
-
-    /// Writes all points. Returns the number of refused lines, and everything else that failed.
-    fn write(&self, pieces: &mut dyn Pieces, length: Option<u64>) -> Result<(u64, Undone), Failed> {
+        progress: Option<Progress>,
+        from: Mark,
+    ) -> Result<Outcome, Failed> {
         let mut open = OpenOptions::new();
         // A resumed import keeps the refused lines of the earlier one.
         open.create(true)
@@ -284,10 +307,7 @@ impl Import {
             opened.map_err(|error| format!("{}: {error}", path.display()))
         };
         let rejected = self.rejected.as_ref().map(named).transpose()?;
-        let (progress, from) = match self.resume {
-            true => Progress::open(&self.path, self.database.as_deref())?,
-            false => (None, Mark::default()),
-        };
+        let was_incomplete = from.is_incomplete;
         let shared = Shared::new(Refused::new(rejected), Ended::new(progress));
         let began = Instant::now();
         let (batches, queue) = bounded(self.workers.max(1));
@@ -321,7 +341,63 @@ impl Import {
             count(written, "line"),
             began.elapsed().as_secs_f64()
         ));
-        Ok((refused, undone))
+        let counts = pieces.csv_counts();
+        if let Some(counts) = counts.as_ref().filter(|_| undone.broken.is_none()) {
+            let mut rejections = shared.rejections.into_inner();
+            rejections.is_incomplete |= was_incomplete;
+            let summary = CsvSummary::new(counts, &rejections);
+            print(&format!("{summary}\n"));
+            summary.advice().into_iter().for_each(warn);
+        }
+        Ok(Outcome {
+            refused,
+            undone,
+            was_incomplete,
+            conflicts: counts.and_then(|counts| counts.overwrites.conflicts),
+        })
+    }
+}
+
+/// What an import has not stored.
+struct Outcome {
+    refused: u64,
+    undone: Undone,
+    /// True if the interrupted import that this one resumed had failures.
+    was_incomplete: bool,
+    conflicts: Option<Conflicts>,
+}
+
+impl Outcome {
+    /// Succeeds only if everything in the file called `name` is stored.
+    fn into_result(self, name: &str) -> Result<(), Failed> {
+        let mut failures = Vec::new();
+        if self.refused > 0 {
+            let verb = if self.refused == 1 { "was" } else { "were" };
+            failures.push(format!("{} {verb} refused", count(self.refused, "line")));
+        }
+        if self.undone.statements > 0 {
+            failures.push(format!(
+                "{} failed",
+                count(self.undone.statements, "statement")
+            ));
+        }
+        if self.was_incomplete {
+            failures.push(
+                "lines were refused or statements failed before the import was interrupted"
+                    .to_string(),
+            );
+        }
+        if let Some((line, error)) = self.undone.broken {
+            failures.push(format!(
+                "{name} ends unexpectedly after line {line}: {error}"
+            ));
+        }
+        failures.extend(self.conflicts.map(|conflicts| conflicts.to_string()));
+        if failures.is_empty() {
+            Ok(())
+        } else {
+            Err(Partly(failures.join("; ")).into())
+        }
     }
 }
 
@@ -331,7 +407,9 @@ impl Import {
 /// When the text cannot be read to its end, or the node does not answer for a long time.
 pub fn write_lines(connection: &Connection, text: &mut dyn BufRead) -> Result<u64, Failed> {
     let import = Import::to(connection.clone());
-    let (refused, undone) = import.write(&mut Lines::new(text), None)?;
+    let Outcome {
+        refused, undone, ..
+    } = import.write(&mut Lines::new(text), None, None, Mark::default())?;
     match undone.broken {
         Some((_, error)) => Err(error.into()),
         None => Ok(refused + undone.statements),
@@ -339,7 +417,7 @@ pub fn write_lines(connection: &Connection, text: &mut dyn BufRead) -> Result<u6
 }
 
 /// Prints the first points.
-fn show(pieces: &mut dyn Pieces) -> Result<(), Failed> {
+fn preview(pieces: &mut dyn Pieces) -> Result<(), Failed> {
     let (mut points, mut shown) = (Vec::new(), 0);
     while shown < SHOWN_POINTS {
         let start = points.len();
@@ -355,6 +433,12 @@ fn show(pieces: &mut dyn Pieces) -> Result<(), Failed> {
         }
     }
     print(&String::from_utf8_lossy(&points));
+    if let Some(conflicts) = pieces
+        .csv_counts()
+        .and_then(|counts| counts.overwrites.conflicts)
+    {
+        warn(&conflicts.to_string());
+    }
     warn("dry run: nothing was written");
     Ok(())
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use console::Term;
+use file_formats::csv::format_series;
 use serde_json::Value;
 
 use super::chart::{LINES_MAX, Line, draw};
@@ -155,8 +156,13 @@ fn text_of(document: &Value, output: Output) -> String {
     for series in results.flat_map(|result| result["series"].as_array().into_iter().flatten()) {
         let cell = |value: &Value| match (output, value) {
             (Output::Spreadsheet, Value::String(text)) if text.starts_with(FORMULA) => {
-                format!("'{text}")
+                csv(&format!("'{text}"))
             }
+            // Quotes tell these strings from null.
+            (Output::Csv, Value::String(text)) if text.is_empty() || text == "-" => {
+                format!("\"{text}\"")
+            }
+            (Output::Csv | Output::Spreadsheet, _) => csv(&word(value)),
             _ => word(value),
         };
         let cells = |row: &Value| -> Vec<String> {
@@ -166,11 +172,15 @@ fn text_of(document: &Value, output: Output) -> String {
         let rows = series["values"].as_array().into_iter().flatten().map(cells);
         let rows: Vec<Vec<String>> = std::iter::once(head).chain(rows).collect();
         let tags = series["tags"].as_object().into_iter().flatten();
-        let tags: Vec<String> = tags
-            .map(|(key, value)| format!("{key}={}", word(value)))
+        let tags: Vec<(String, String)> = tags
+            .map(|(key, value)| (key.clone(), word(value)))
             .collect();
         match output {
             Output::Table => {
+                let tags: Vec<String> = tags
+                    .iter()
+                    .map(|(key, value)| format!("{key}={value}"))
+                    .collect();
                 let head = format!("{} {}", word(&series["name"]), tags.join(" "));
                 text.push_str(&on_a_line(&head));
                 text.push('\n');
@@ -178,10 +188,12 @@ fn text_of(document: &Value, output: Output) -> String {
                 text.push('\n');
             }
             _ => {
-                text.push_str(&format!("# {},{}\n", word(&series["name"]), tags.join(",")));
+                text.push_str(&format!(
+                    "# {}\n",
+                    format_series(&word(&series["name"]), &tags)
+                ));
                 for row in rows {
-                    let cells: Vec<String> = row.iter().map(|cell| csv(cell)).collect();
-                    text.push_str(&format!("{}\n", cells.join(",")));
+                    text.push_str(&format!("{}\n", row.join(",")));
                 }
             }
         }

@@ -1,70 +1,56 @@
-//! Converts CSV to points.
+//! Converts CSV to points. Every cell is stored, or the import says why not.
 //!
-//! A file is read twice. The first pass ([`Plan::of`]) determines how to read its times, numbers and fields. If the
-//! file is ambiguous, it fails with an error that names the column and the option to set. The second pass
-//! ([`Plan::points`]) converts each row to a line of line protocol. Memory use does not depend on the length of the
-//! file.
+//! A value alone often does not show how to read it: `01/02/2026`, `1.234`, or `02:30` on the night when clocks are set
+//! back. So the whole file is read before anything is written:
+//!
+//! 1. The survey ([`Plan::new`]) determines the time format, the decimal separator and the type of each field. If the
+//!    file leaves one of them open, it fails with an error that names the column and the option that settles it.
+//! 2. If some rows may belong to the same point, another pass counts the [`Overwrites`] exactly. Files in which the
+//!    times of each series only rise or only fall skip this pass.
+//! 3. The conversion ([`Plan::points`]) turns each row into a line of line protocol.
+//!
+//! Memory does not grow with the number of rows.
 
-mod clock;
-mod date;
+mod annotations;
+mod dialect;
 mod error;
+mod external_sort;
 mod fields;
 mod header;
 mod number;
+mod overwrites;
 mod plan;
 mod points;
+mod record;
+mod row;
 mod rows;
-mod section;
+mod series;
+mod survey;
+mod table;
+mod time;
+mod value;
 
 #[cfg(test)]
 mod tests;
 
 use ::points::FieldType;
 
+pub(crate) use dialect::Dialect;
 pub use error::{Cell, CsvError, RowError};
-pub use number::Mark;
+pub use number::DecimalMark;
+pub use overwrites::{Conflicts, Overwrites};
 pub use plan::Plan;
-pub use points::{Points, Row};
+pub use points::{ConvertedRow, Points, RowCounts};
+pub use series::format_series;
+pub use time::Occurrence;
 
-/// The program that wrote a file, which determines where to find the measurement, tags and time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Dialect {
-    /// A spreadsheet, a logger or a script. Options assign the columns.
-    Table,
-    /// InfluxDB 2, with `#datatype` above the header.
-    Annotated,
-    /// `influx -format csv`.
-    Shell,
-    /// `hyperbytedb query --output csv`.
-    Query,
-}
-
-impl Dialect {
-    /// Determines the dialect from the start of a text; `None` if the text does not show it.
-    #[must_use]
-    pub fn of(text: &str) -> Option<Self> {
-        let mut lines = text.lines().map(str::trim_end);
-        let first = lines.next()?;
-        let begins = |begin: &[&str]| begin.iter().any(|begin| first.starts_with(begin));
-        let has = |name: &str| first.split(',').any(|cell| cell == name);
-        if begins(&["#datatype", "#group", "#default"]) || (has("_time") && has("_measurement")) {
-            return Some(Dialect::Annotated);
-        }
-        if begins(&["name,time,", "name,tags,time,"]) {
-            return Some(Dialect::Shell);
-        }
-        // Lines of points may follow a comment. They contain a `=`.
-        let header = lines.next().filter(|_| begins(&["# "]))?;
-        let is_query = header.starts_with("time,") && !header.contains('=');
-        is_query.then_some(Dialect::Query)
-    }
-}
-
-/// The options of an import. Options that are not set are derived from the file if it is unambiguous.
+/// The options of an import. What they leave open is derived from the file if that is unambiguous.
 #[derive(Debug, Clone, Default)]
 pub struct CsvOptions {
-    /// The measurement of rows that do not specify one.
+    /// The measurement of all rows, in place of the one that the file names.
     pub measurement: Option<String>,
+    /// The measurement if neither the options nor the file name one.
+    pub default_measurement: Option<String>,
     /// The columns that are tags; `None` if not specified.
     pub tags: Option<Vec<String>>,
     /// The columns that form the time.
@@ -72,14 +58,22 @@ pub struct CsvOptions {
     /// `s`, `ms`, `us`, `ns`, `days`, `dmy`, `mdy`, `ymd`, or a pattern such as `%d.%m.%Y %H:%M` or
     /// `dd.MM.yyyy HH:mm`.
     pub time_format: Option<String>,
+    /// The unit of times that are numbers: `ns`, `u`, `ms`, `s`, `m` or `h`.
+    pub precision: Option<String>,
     /// The time zone of times that do not specify one, such as `Europe/Berlin` or `+01:00`. Defaults to UTC.
     pub zone: Option<String>,
-    /// The column names, for a file without a header.
+    /// Settles local times that occur twice, where the order of rows does not.
+    pub ambiguous_time: Option<Occurrence>,
+    /// Times are periods such as `06:00-06:15`, and points get their start.
+    pub period_start: bool,
+    /// The column names, in place of a header. A column with an empty name is skipped.
     pub columns: Vec<String>,
-    /// The number of lines above the header.
+    /// The number of lines to skip at the start of the file.
     pub skip_rows: u64,
     pub delimiter: Option<u8>,
-    pub decimal: Option<Mark>,
+    pub decimal: Option<DecimalMark>,
+    /// `(3.5)` and `3.5-` are negative numbers.
+    pub accounting: bool,
     /// Texts that mark a missing value.
     pub missing: Vec<String>,
     /// The types of fields.

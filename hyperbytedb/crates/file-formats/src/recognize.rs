@@ -13,7 +13,7 @@ pub enum Format {
     /// Line protocol, with or without the header of an export. Unknown formats count as line protocol, so that their
     /// lines are rejected one by one.
     LineProtocol,
-    Csv(Dialect),
+    Csv,
     Other(Other),
 }
 
@@ -27,7 +27,7 @@ pub struct Other {
 }
 
 const UNPACK: &str = "unpack it, and give what was in it";
-const AS_CSV: &str = "save the sheet as CSV, and import that with --csv";
+const AS_CSV: &str = "save the sheet as CSV, and import that";
 const TO_CSV: &str = "turn it into CSV or line protocol first";
 
 /// The magic numbers of binary formats.
@@ -64,24 +64,34 @@ pub fn recognize(head: &[u8]) -> Format {
     }
     let text = String::from_utf8_lossy(head);
     let text = text.trim_start();
-    if let Some(dialect) = Dialect::of(text) {
-        return Format::Csv(dialect);
+    if Dialect::detect(text) != Dialect::Plain {
+        return Format::Csv;
     }
     if let Some(other) = markup(text) {
         return Format::Other(other);
     }
     // In an export, points follow comments and statements, which do not identify the format.
-    let lines = text.lines().filter(|line| !line.trim().is_empty());
-    let lines: Vec<&str> = lines.take(LINES).collect();
-    let is_point = |line: &&str| decode(line.as_bytes(), &DecodeOptions::default()).points > 0;
-    if text.starts_with('#') || lines.iter().any(is_point) {
+    if text.starts_with('#') || has_points(head) {
         return Format::LineProtocol;
     }
-    let has = |signs: &[char]| lines.iter().any(|line| line.contains(signs));
-    match has(&[',', ';', '\t', '|']) && !has(&['=']) {
-        true => Format::Csv(Dialect::Table),
-        false => Format::LineProtocol,
+    let has = |signs: &[char]| first_lines(text).any(|line| line.contains(signs));
+    if has(&[',', ';', '\t', '|']) && !has(&['=']) {
+        Format::Csv
+    } else {
+        Format::LineProtocol
     }
+}
+
+/// Returns true if one of the first lines is valid line protocol.
+pub(crate) fn has_points(head: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(head);
+    first_lines(&text).any(|line| decode(line.as_bytes(), &DecodeOptions::default()).points > 0)
+}
+
+fn first_lines(text: &str) -> impl Iterator<Item = &str> {
+    text.lines()
+        .filter(|line| !line.trim().is_empty() && !line.starts_with('#'))
+        .take(LINES)
 }
 
 fn binary(head: &[u8]) -> Option<Other> {
@@ -150,12 +160,7 @@ mod tests {
     fn files_are_known_by_how_they_begin() {
         let name = |head: &[u8]| match recognize(head) {
             Format::Other(other) => other.name,
-            Format::Csv(dialect) => match dialect {
-                Dialect::Table => "table",
-                Dialect::Annotated => "annotated",
-                Dialect::Shell => "shell",
-                Dialect::Query => "query",
-            },
+            Format::Csv => "csv",
             Format::LineProtocol => "lines",
         };
         for (head, wanted) in [
@@ -164,12 +169,12 @@ mod tests {
             (b"# DDL\nCREATE DATABASE d\n", "lines"),
             (b"bad\ncpu v=1\n", "lines"),
             (b"# a comment\ntime,host=a v=1\n", "lines"),
-            (b"time,temp\n2026-01-01,1\n", "table"),
-            (b"Report\n\nDatum;Wert\n01.02.2026;1,5\n", "table"),
-            (b"#datatype,string,long\n", "annotated"),
-            (b"name,tags,time,v\n", "shell"),
-            (b"name,time,v\n", "shell"),
-            (b"# m,h=a\ntime,v\n", "query"),
+            (b"time,temp\n2026-01-01,1\n", "csv"),
+            (b"Report\n\nDatum;Wert\n01.02.2026;1,5\n", "csv"),
+            (b"#datatype,string,long\n", "csv"),
+            (b"name,tags,time,v\n", "csv"),
+            (b"name,time,v\n", "csv"),
+            (b"# m,h=a\ntime,v\n", "csv"),
             (b"{\"results\":[]}", "JSON"),
             (b"<!DOCTYPE html><html>", "a web page (HTML)"),
             (b"<?xml version=\"1.0\"?>", "XML"),

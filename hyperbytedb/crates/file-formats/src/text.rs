@@ -4,6 +4,7 @@ use std::io::{self, Cursor, Read};
 
 use encoding_rs::Encoding;
 
+use crate::recognize::has_points;
 use crate::{Format, Utf8, recognize};
 
 /// The number of bytes to inspect.
@@ -44,6 +45,12 @@ impl<R: Read> Text<R> {
     #[must_use]
     pub fn format(&self) -> Format {
         recognize(self.head.get_ref())
+    }
+
+    /// Returns true if one of the first lines is valid line protocol.
+    #[must_use]
+    pub fn has_points(&self) -> bool {
+        has_points(self.head.get_ref())
     }
 }
 

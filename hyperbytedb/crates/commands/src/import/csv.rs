@@ -1,32 +1,31 @@
 //! CSV as a source of points: its command-line options and its rows.
 
-use std::io::{self, Read};
+use std::io::{self, BufRead};
 
 use clap::Args;
-use file_formats::csv::Mark;
-use file_formats::{CsvError, CsvOptions, Points};
+use file_formats::csv::{DecimalMark, Occurrence};
+use file_formats::{CsvError, CsvOptions, Plan, Points};
 use points::FieldType;
 
 use super::lines::{Piece, Pieces};
 use super::progress::Place;
+use super::summary::CsvCounts;
 
 /// Options for CSV files. Options that are not given are detected from the file where that is unambiguous.
-#[derive(Debug, Clone, Default, Args)]
+#[derive(Debug, Clone, Default, PartialEq, Args)]
 #[command(next_help_heading = "CSV")]
 pub struct CsvArguments {
-    /// Read the file as CSV, and write its points to `--measurement`.
-    ///
-    /// The CSV formats of InfluxDB 2, `influx -format csv` and `hyperbytedb query` are detected without this option.
+    /// Read the file as CSV even if it is not recognized as such
     #[arg(long)]
-    pub csv: bool,
-    /// Measurement to write to
+    csv: bool,
+    /// Measurement to write to (default: the one that the file names, or else the name of the file)
     #[arg(long)]
     measurement: Option<String>,
     /// Columns to store as tags, such as `city,sensor` (`''` for none)
-    #[arg(long, value_delimiter = ',')]
+    #[arg(long)]
     tags: Option<Vec<String>>,
-    /// Column that contains the time, or two columns: `date,time`
-    #[arg(long, value_delimiter = ',')]
+    /// Column that contains the time, or several that form it: `date,time`
+    #[arg(long)]
     time: Vec<String>,
     /// Format of times.
     ///
@@ -34,98 +33,158 @@ pub struct CsvArguments {
     /// pattern such as `%d.%m.%Y %H:%M` or `dd.MM.yyyy HH:mm`.
     #[arg(long)]
     time_format: Option<String>,
-    /// Time zone of times without one, such as `Europe/Berlin` or `+01:00`
-    #[arg(long, value_name = "ZONE", default_value = "UTC")]
-    timezone: String,
-    /// Names of all columns, for a file without a header
-    #[arg(long, value_delimiter = ',')]
+    /// Time zone of times without one, such as `Europe/Berlin` or `-05:00` (default: UTC)
+    #[arg(long, value_name = "ZONE", allow_hyphen_values = true)]
+    timezone: Option<String>,
+    /// Which of two equal local times is meant where the order of rows does not show it: `earlier` or `later`
+    #[arg(long, value_name = "WHICH", value_parser = parse_occurrence)]
+    ambiguous_time: Option<Occurrence>,
+    /// Times are periods such as `06:00-06:15`; store their start
+    #[arg(long)]
+    period_start: bool,
+    /// Names of all columns, in place of a header; a column with an empty name is skipped
+    #[arg(long)]
     columns: Vec<String>,
     /// Number of lines to skip at the start of the file
     #[arg(long, default_value_t = 0)]
     skip_rows: u64,
     /// Column delimiter (`tab` for a tab)
-    #[arg(long, value_parser = delimiter)]
+    #[arg(long, value_parser = parse_delimiter)]
     delimiter: Option<u8>,
     /// Decimal separator: `.` or `,`
-    #[arg(long, value_parser = mark)]
-    decimal: Option<Mark>,
+    #[arg(long, value_parser = parse_decimal_mark)]
+    decimal: Option<DecimalMark>,
+    /// Read `(3.5)` and `3.5-` as negative numbers
+    #[arg(long)]
+    accounting: bool,
     /// Texts that stand for a missing value, such as `n/a,-`
-    #[arg(long, value_delimiter = ',', allow_hyphen_values = true)]
+    #[arg(long, allow_hyphen_values = true)]
     missing: Vec<String>,
-    /// Types of fields whose values are ambiguous, such as `code=string,count=integer`; also `float` and `boolean`
-    #[arg(long, value_delimiter = ',', value_parser = field_type)]
-    types: Vec<(String, FieldType)>,
+    /// Types of fields, such as `code=string,count=integer`; also `float`, `unsigned` and `boolean`
+    #[arg(long, value_parser = parse_types)]
+    types: Vec<FieldTypes>,
 }
 
-fn delimiter(text: &str) -> Result<u8, String> {
+/// The value of one `--types` option.
+#[derive(Debug, Clone, PartialEq)]
+struct FieldTypes(Vec<(String, FieldType)>);
+
+/// Splits a list at its commas. `\,` is a comma within an item.
+fn split_list(list: &str) -> Vec<String> {
+    let mut items: Vec<String> = Vec::new();
+    for part in list.split(',') {
+        match items.last_mut().filter(|item| item.ends_with('\\')) {
+            Some(item) => {
+                item.pop();
+                item.extend([",", part]);
+            }
+            None => items.push(part.to_string()),
+        }
+    }
+    items
+}
+
+fn parse_delimiter(text: &str) -> Result<u8, &'static str> {
     match text.as_bytes() {
         b"tab" | b"\\t" => Ok(b'\t'),
-        [byte] if byte.is_ascii() => Ok(*byte),
-        _ => Err("it is one character, or `tab`".to_string()),
+        [byte] if !b"\"\r\n".contains(byte) => Ok(*byte),
+        _ => Err("use one ASCII character other than a quotation mark, or `tab`"),
     }
 }
 
-fn mark(text: &str) -> Result<Mark, String> {
+fn parse_decimal_mark(text: &str) -> Result<DecimalMark, &'static str> {
     match text {
-        "." => Ok(Mark::Point),
-        "," => Ok(Mark::Comma),
-        _ => Err("it is `.` or `,`".to_string()),
+        "." => Ok(DecimalMark::Point),
+        "," => Ok(DecimalMark::Comma),
+        _ => Err("use `.` or `,`"),
     }
 }
 
-fn field_type(text: &str) -> Result<(String, FieldType), String> {
-    let wrong = || "it is a column and a type: code=string".to_string();
-    let (column, name) = text.rsplit_once('=').ok_or_else(wrong)?;
-    let kind = match name {
-        "float" => FieldType::Float,
-        "integer" => FieldType::Integer,
-        "boolean" => FieldType::Boolean,
-        "string" => FieldType::String,
-        _ => return Err("types are float, integer, boolean and string".to_string()),
+fn parse_occurrence(text: &str) -> Result<Occurrence, &'static str> {
+    match text {
+        "earlier" => Ok(Occurrence::Earlier),
+        "later" => Ok(Occurrence::Later),
+        _ => Err("use `earlier` or `later`"),
+    }
+}
+
+fn parse_types(list: &str) -> Result<FieldTypes, &'static str> {
+    let parse = |item: &String| {
+        let (column, name) = item
+            .rsplit_once('=')
+            .ok_or("give a column and a type, such as code=string")?;
+        let field_type = FieldType::named(name.trim())
+            .ok_or("the types are float, integer, unsigned, boolean and string")?;
+        Ok((column.to_string(), field_type))
     };
-    Ok((column.to_string(), kind))
+    split_list(list)
+        .iter()
+        .map(parse)
+        .collect::<Result<_, _>>()
+        .map(FieldTypes)
 }
 
 impl CsvArguments {
-    /// Returns true if the options describe a plain table, whose columns have no annotations.
-    pub fn is_told(&self) -> bool {
+    /// Returns true if the options say that the file is CSV, whatever it looks like.
+    pub fn forces_csv(&self) -> bool {
         self.csv || self.measurement.is_some()
     }
 
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
     pub fn options(&self) -> CsvOptions {
-        let names = |names: &[String]| {
-            let names = names.iter().filter(|name| !name.is_empty());
-            names.cloned().collect::<Vec<String>>()
+        let items = |lists: &[String]| -> Vec<String> {
+            lists.iter().flat_map(|list| split_list(list)).collect()
+        };
+        let names = |lists: &[String]| {
+            let names = items(lists).into_iter().map(|name| name.trim().to_string());
+            names.filter(|name| !name.is_empty()).collect()
         };
         CsvOptions {
             measurement: self.measurement.clone(),
             tags: self.tags.as_deref().map(names),
             time: names(&self.time),
             time_format: self.time_format.clone(),
-            zone: Some(self.timezone.clone()),
-            columns: self.columns.clone(),
+            zone: self.timezone.clone(),
+            ambiguous_time: self.ambiguous_time,
+            period_start: self.period_start,
+            columns: items(&self.columns),
             skip_rows: self.skip_rows,
             delimiter: self.delimiter,
             decimal: self.decimal,
+            accounting: self.accounting,
             missing: names(&self.missing),
-            types: self.types.clone(),
+            types: self
+                .types
+                .iter()
+                .flat_map(|types| types.0.clone())
+                .collect(),
+            ..CsvOptions::default()
         }
     }
 }
 
 /// The rows of a file.
 pub struct Rows<'a, R> {
+    plan: &'a Plan,
     points: Points<'a, R>,
     line: u64,
 }
 
-impl<'a, R: Read> Rows<'a, R> {
-    pub fn new(points: Points<'a, R>) -> Self {
-        Self { points, line: 0 }
+impl<'a, R: BufRead> Rows<'a, R> {
+    pub fn new(plan: &'a Plan, source: R) -> Result<Self, CsvError> {
+        let points = plan.points(source)?;
+        Ok(Self {
+            plan,
+            points,
+            line: 0,
+        })
     }
 }
 
-impl<R: Read> Pieces for Rows<'_, R> {
+impl<R: BufRead> Pieces for Rows<'_, R> {
     fn next(&mut self, points: &mut Vec<u8>) -> io::Result<Option<(u64, Piece)>> {
         let next = self.points.next(points).map_err(|error| match error {
             CsvError::Read(error) => error,
@@ -154,5 +213,12 @@ impl<R: Read> Pieces for Rows<'_, R> {
             skipped.clear();
         }
         Ok(())
+    }
+
+    fn csv_counts(&self) -> Option<CsvCounts> {
+        Some(CsvCounts {
+            rows: self.points.counts(),
+            overwrites: self.plan.overwrites().clone(),
+        })
     }
 }

@@ -24,6 +24,8 @@ pub struct Input {
 /// The text of a file from its start.
 pub struct Text {
     pub format: Format,
+    /// True if one of the first lines is valid line protocol.
+    pub has_points: bool,
     pub text: Box<dyn BufRead>,
     /// The size in bytes, if known.
     pub length: Option<u64>,
@@ -38,7 +40,7 @@ impl Input {
         }
     }
 
-    /// A file that was received, with its name.
+    /// A file that was received, with its name; the name is empty if it is unknown.
     ///
     /// # Errors
     /// When there is no room for a copy.
@@ -60,8 +62,35 @@ impl Input {
     pub fn name(&self) -> String {
         match self.path.to_str() {
             Some("-") => "standard input".to_string(),
+            Some("") => "the file".to_string(),
             _ => self.path.display().to_string(),
         }
+    }
+
+    /// The name of the file without its directory and extensions; `None` for a pipe, whose name means nothing.
+    pub fn stem(&self) -> Option<String> {
+        let is_pipe = self.path == Path::new("-")
+            || self.path.starts_with("/dev/fd")
+            || self.path == Path::new("/dev/stdin")
+            || self.path.starts_with("/proc");
+        let stem = self.uncompressed_name().file_stem().filter(|_| !is_pipe)?;
+        Some(stem.to_string_lossy().into_owned())
+    }
+
+    pub fn has_csv_extension(&self) -> bool {
+        let extension = self.uncompressed_name().extension().unwrap_or_default();
+        extension.eq_ignore_ascii_case("csv") || extension.eq_ignore_ascii_case("tsv")
+    }
+
+    fn uncompressed_name(&self) -> &Path {
+        let is_gzip = self
+            .path
+            .extension()
+            .is_some_and(|extension| extension.eq_ignore_ascii_case("gz"));
+        self.path
+            .file_stem()
+            .filter(|_| is_gzip)
+            .map_or(&self.path, Path::new)
     }
 
     /// An error that contains the name of the file.
@@ -107,6 +136,7 @@ impl Input {
         let text = file_formats::Text::new(source, self.encoding).map_err(named)?;
         Ok(Text {
             format: text.format(),
+            has_points: text.has_points(),
             text: Box::new(BufReader::with_capacity(BUFFER_BYTES, text)),
             length: length.filter(|_| !is_packed),
         })
@@ -117,8 +147,7 @@ impl Input {
     /// # Errors
     /// When there is no room for the copy.
     pub fn keep(&mut self, mut text: Text) -> Result<(), Failed> {
-        let is_stream = self.path.to_str() == Some("-") || !self.path.is_file();
-        if is_stream && self.copy.is_none() {
+        if self.copy.is_none() && (self.path.to_str() == Some("-") || !self.path.is_file()) {
             let mut copy = tempfile::tempfile()?;
             io::copy(&mut text.text, &mut copy).map_err(|error| self.failed(error))?;
             (self.copy, self.encoding) = (Some(copy), None);

@@ -5,6 +5,7 @@ use std::io::{self, BufRead, Cursor, Read};
 use points::line_protocol::is_whole;
 
 use super::progress::Place;
+use super::summary::CsvCounts;
 
 /// The next element of a file.
 #[derive(Debug, PartialEq, Eq)]
@@ -35,6 +36,11 @@ pub trait Pieces {
     /// # Errors
     /// When the file cannot be read.
     fn skip_to(&mut self, place: Place) -> io::Result<()>;
+
+    /// The rows and values that were read so far, if the file is CSV.
+    fn csv_counts(&self) -> Option<CsvCounts> {
+        None
+    }
 }
 
 /// The maximum length of a point with line breaks in a string.

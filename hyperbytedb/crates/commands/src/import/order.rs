@@ -241,6 +241,9 @@ impl Ended {
     /// When the progress cannot be saved.
     pub fn end(&self, batch: u64, mark: Mark) -> io::Result<()> {
         let mut state = self.state.lock();
+        if let Some(progress) = &mut state.progress {
+            progress.is_incomplete |= mark.is_incomplete;
+        }
         state.later.insert(batch, mark);
         let mut reached = None;
         loop {

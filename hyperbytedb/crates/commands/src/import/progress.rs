@@ -33,6 +33,12 @@ pub struct Mark {
     /// default, and later points go where the file says.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub used_default: bool,
+    /// The retention policy in the file that `--rp` stands in for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_policy: Option<String>,
+    /// True if a line was rejected or a statement failed, so that a resumed import must not report success.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_incomplete: bool,
 }
 
 /// Identifies a file, to detect that another one has taken its place.
@@ -65,6 +71,9 @@ struct Note {
     /// The option `--db`, on which the mark's target depends.
     #[serde(default)]
     database_option: Option<String>,
+    /// The CRC-32 of the other options that affect the points.
+    #[serde(default)]
+    options: Option<u32>,
     mark: Mark,
 }
 
@@ -73,6 +82,9 @@ pub struct Progress {
     path: PathBuf,
     file: Fingerprint,
     database_option: Option<String>,
+    options: u32,
+    /// Batches finish in any order, so the mark of a later one may not know of a rejection in an earlier one.
+    pub is_incomplete: bool,
 }
 
 impl Progress {
@@ -80,8 +92,12 @@ impl Progress {
     /// An import from standard input cannot be resumed.
     ///
     /// # Errors
-    /// When the progress file cannot be read, or belongs to another file or another `--db`.
-    pub fn open(file: &Path, database: Option<&str>) -> io::Result<(Option<Self>, Mark)> {
+    /// When the progress file cannot be read, or belongs to another file, another `--db` or other `options`.
+    pub fn open(
+        file: &Path,
+        database: Option<&str>,
+        options: &str,
+    ) -> io::Result<(Option<Self>, Mark)> {
         if file.to_str() == Some("-") {
             return Ok((None, Mark::default()));
         }
@@ -115,11 +131,26 @@ impl Progress {
                 ))
             )));
         }
+        let mut sum = Crc::new();
+        sum.update(options.as_bytes());
+        let options = sum.sum();
+        if note
+            .as_ref()
+            .and_then(|note| note.options)
+            .is_some_and(|earlier| earlier != options)
+        {
+            return Err(io::Error::other(format!(
+                "{} belongs to an import with other options: resume with the same ones, or remove it to start over",
+                path.display()
+            )));
+        }
         let from = note.map(|note| note.mark).unwrap_or_default();
         let progress = Self {
             path,
             file: now,
             database_option,
+            options,
+            is_incomplete: from.is_incomplete,
         };
         Ok((Some(progress), from))
     }
@@ -134,7 +165,11 @@ impl Progress {
         let note = Note {
             file: self.file.clone(),
             database_option: self.database_option.clone(),
-            mark,
+            options: Some(self.options),
+            mark: Mark {
+                is_incomplete: self.is_incomplete,
+                ..mark
+            },
         };
         fs::write(&new, serde_json::to_vec(&note)?)?;
         fs::rename(new, &self.path)
@@ -170,10 +205,10 @@ mod tests {
         fs::write(&file, "m v=1 1\n").unwrap();
         let options = [None, Some("a"), Some("b")];
         for first in options {
-            let mut progress = Progress::open(&file, first).unwrap().0.unwrap();
+            let mut progress = Progress::open(&file, first, "").unwrap().0.unwrap();
             progress.note(mark(4)).unwrap();
             for second in options {
-                assert_eq!(Progress::open(&file, second).is_ok(), first == second);
+                assert_eq!(Progress::open(&file, second, "").is_ok(), first == second);
             }
             progress.end().unwrap();
         }
@@ -184,17 +219,17 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("lines");
         fs::write(&file, "m v=1 1\n").unwrap();
-        let (progress, from) = Progress::open(&file, None).unwrap();
+        let (progress, from) = Progress::open(&file, None, "").unwrap();
         assert_eq!(from, Mark::default());
         let mut progress = progress.unwrap();
         progress.note(mark(20)).unwrap();
-        assert_eq!(Progress::open(&file, None).unwrap().1, mark(20));
+        assert_eq!(Progress::open(&file, None, "").unwrap().1, mark(20));
         // Otherwise, the beginning of another file with the same name would be skipped.
         fs::write(&file, "m v=2 1\n").unwrap();
-        let refused = Progress::open(&file, None).err().unwrap().to_string();
+        let refused = Progress::open(&file, None, "").err().unwrap().to_string();
         assert!(refused.contains("lines.progress"), "{refused}");
         fs::write(&file, "m v=1 1\n").unwrap();
         progress.end().unwrap();
-        assert_eq!(Progress::open(&file, None).unwrap().1, Mark::default());
+        assert_eq!(Progress::open(&file, None, "").unwrap().1, Mark::default());
     }
 }

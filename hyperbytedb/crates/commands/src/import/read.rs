@@ -71,6 +71,7 @@ pub fn read_all(
         order: Order::new(2 * import.workers.max(1) as u64 + 2),
         at: Mark {
             database: from.database.or(import.database.clone()),
+            policy: from.policy.or(import.retention_policy.clone()),
             ..from
         },
         text: Vec::with_capacity(BATCH_BYTES + (BATCH_BYTES >> 4)),
@@ -159,15 +160,33 @@ impl Reader<'_> {
         self.hand_on()?;
         let name = name.trim();
         if is_policy {
-            self.at.policy = Some(name.to_string());
-            return Ok(());
+            return Ok(self.set_policy(name)?);
         }
         let database = match self.redirect() {
             Some(mut redirect) => redirect.database(name)?,
             None => name.to_string(),
         };
-        (self.at.database, self.at.policy) = (Some(database), None);
+        (self.at.database, self.at.policy) = (Some(database), self.import.retention_policy.clone());
         Ok(())
+    }
+
+    /// Follows the policy that the file names, unless `--rp` stands in for it.
+    fn set_policy(&mut self, name: &str) -> Result<(), RedirectError> {
+        if self.import.retention_policy.is_none() {
+            self.at.policy = Some(name.to_string());
+            return Ok(());
+        }
+        match self
+            .at
+            .source_policy
+            .get_or_insert_with(|| name.to_string())
+        {
+            source if source == name => Ok(()),
+            source => Err(RedirectError::SeveralPolicies(
+                source.clone(),
+                name.to_string(),
+            )),
+        }
     }
 
     /// `None` if points go where the file says.
@@ -189,6 +208,7 @@ impl Reader<'_> {
         };
         warn(&format!("line {number}: {reason}"));
         self.undone.statements += 1;
+        self.at.is_incomplete = true;
         Ok(())
     }
 
@@ -197,12 +217,12 @@ impl Reader<'_> {
             return Ok(());
         }
         let database = self.at.database.as_ref().ok_or(
-            "lines stand before the first # CONTEXT-DATABASE; --database says where they go",
+            "the file does not name a database before its first point; use --database to name one",
         )?;
         let mut path = format!(
             "/write?db={}&precision={}",
             encode_parameter(database),
-            encode_parameter(&self.import.precision)
+            encode_parameter(self.import.precision())
         );
         // `write` is an ordinary client. An import brings old points, which must not overwrite renamed ones.
         if self.import.notes == Notes::Followed {

@@ -3,7 +3,7 @@
 use influxql::ast::Statement;
 use influxql::parse_query;
 
-/// Why a part of a file cannot follow `--db`.
+/// Why a part of a file cannot follow `--db` or `--rp`.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RedirectError {
     #[error(
@@ -11,6 +11,11 @@ pub enum RedirectError {
          database at a time"
     )]
     SeveralDatabases(String, String),
+    #[error(
+        "the file contains the retention policies {0:?} and {1:?}, and --rp would merge them: leave out --rp, or export \
+         one policy at a time"
+    )]
+    SeveralPolicies(String, String),
     #[error("{0}: not run, because --db cannot be applied to it; run it with `hyperbytedb query`")]
     Statement(String),
 }

@@ -12,6 +12,7 @@ use super::super::output::warn;
 use super::order::Ended;
 use super::progress::Mark;
 use super::refused::Refused;
+use super::summary::NodeRejections;
 
 /// Points with the same target.
 pub struct Batch {
@@ -40,6 +41,7 @@ pub struct Line {
 pub struct Shared {
     pub written: AtomicU64,
     pub refused: Mutex<Refused>,
+    pub rejections: Mutex<NodeRejections>,
     pub ended: Ended,
     /// The error that aborted the import.
     pub failed: Mutex<Option<ConnectionError>>,
@@ -52,6 +54,7 @@ impl Shared {
         Self {
             written: AtomicU64::new(0),
             refused: Mutex::new(refused),
+            rejections: Mutex::default(),
             ended,
             failed: Mutex::new(None),
             waiting: Mutex::default(),
@@ -127,7 +130,9 @@ impl Sender<'_> {
             return Ok(());
         }
         self.store(&batch.path, &batch.text.into(), &batch.lines, 0)?;
-        let ended = self.shared.ended.end(batch.number, batch.mark);
+        let mut mark = batch.mark;
+        mark.is_incomplete |= self.shared.refused.lock().lines() > 0;
+        let ended = self.shared.ended.end(batch.number, mark);
         ended.map_err(|error| ConnectionError::Refused(error.to_string()))
     }
 
@@ -180,12 +185,12 @@ impl Sender<'_> {
         self.shared
             .written
             .fetch_add(count - refused, Ordering::Relaxed);
-        match refused {
-            0 => Ok(()),
-            _ => self
-                .shared
-                .refuse(reason_of(&answer.told), first.number, refused, &body),
+        if refused == 0 {
+            return Ok(());
         }
+        self.shared.rejections.lock().add(refused, &body);
+        self.shared
+            .refuse(reason_of(&answer.told), first.number, refused, &body)
     }
 
     fn is_sought(&self) -> bool {

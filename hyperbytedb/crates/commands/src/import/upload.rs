@@ -12,10 +12,11 @@ use super::lines::Piece;
 use super::order::Ended;
 use super::refused::Refused;
 use super::send::{Line, Sender, Shared};
+use super::summary::CsvSummary;
 use super::{Found, Import};
 
 /// The options of `hyperbytedb import` that say how a file is read.
-pub const OPTIONS: [&str; 14] = [
+pub const OPTIONS: [&str; 17] = [
     "precision",
     "encoding",
     "csv",
@@ -24,13 +25,18 @@ pub const OPTIONS: [&str; 14] = [
     "time",
     "time-format",
     "timezone",
+    "ambiguous-time",
+    "period-start",
     "columns",
     "skip-rows",
     "delimiter",
     "decimal",
+    "accounting",
     "missing",
     "types",
 ];
+/// The options that are `true` or `false`.
+const FLAGS: [&str; 3] = ["csv", "period-start", "accounting"];
 /// The number of points in a dry run.
 const SHOWN_POINTS: usize = 100;
 /// The size of a write.
@@ -38,6 +44,8 @@ const BATCH_BYTES: usize = 1 << 20;
 
 /// A received file.
 pub struct Upload {
+    /// The name of the file, which gives the default measurement; empty if it is unknown.
+    pub name: String,
     pub content: Bytes,
     /// Some of [`OPTIONS`] with their values.
     pub options: Vec<(String, String)>,
@@ -52,6 +60,9 @@ pub struct Uploaded {
     pub refused: u64,
     pub reasons: Vec<Reason>,
     pub warnings: Vec<String>,
+    /// What has become of the rows of a CSV file; absent in a dry run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub csv: Option<CsvSummary>,
 }
 
 /// Why lines were refused.
@@ -72,11 +83,11 @@ impl Upload {
             self.options
                 .iter()
                 .filter_map(|(name, value)| match (name.as_str(), value.as_str()) {
-                    ("csv", "true") => Some("--csv".to_string()),
-                    ("csv", _) => None,
+                    (name, "true") if FLAGS.contains(&name) => Some(format!("--{name}")),
+                    (name, "false" | "") if FLAGS.contains(&name) => None,
                     _ => Some(format!("--{name}={value}")),
                 });
-        let arguments = ["import", "--path", "-"].map(str::to_string).into_iter();
+        let arguments = ["import", "-"].map(str::to_string).into_iter();
         let command = Import::augment_args(Command::new("import"));
         let matches = command.try_get_matches_from(arguments.chain(given));
         let matches = matches.map_err(|error| {
@@ -117,7 +128,7 @@ impl Upload {
                         lines: 1,
                         reason,
                     }),
-                    Some(_) => {}
+                    Some((_, piece)) => warn_of_export(&piece, &mut shown.warnings),
                 }
             }
             shown.refused = shown.reasons.len() as u64;
@@ -132,7 +143,19 @@ impl Upload {
     pub fn write(&self, write: &mut Write<'_>) -> Result<Uploaded, Failed> {
         self.read(&mut |found, uploaded| {
             let shared = Shared::new(Refused::default(), Ended::new(None));
-            write_all(found, &shared, write)?;
+            write_all(found, &shared, write, &mut uploaded.warnings)?;
+            let rejections = shared.rejections.into_inner();
+            uploaded.csv = found
+                .pieces
+                .csv_counts()
+                .map(|counts| CsvSummary::new(&counts, &rejections));
+            uploaded.warnings.extend(
+                uploaded
+                    .csv
+                    .as_ref()
+                    .and_then(CsvSummary::advice)
+                    .map(str::to_string),
+            );
             uploaded.written = shared.written.into_inner();
             let refused = shared.refused.into_inner();
             uploaded.refused = refused.lines();
@@ -152,17 +175,39 @@ impl Upload {
         take: &mut dyn FnMut(&mut Found<'_>, &mut Uploaded) -> Result<(), Failed>,
     ) -> Result<Uploaded, Failed> {
         let import = self.import()?;
-        let mut input = Input::received("the file", &self.content, import.encoding)?;
+        let mut input = Input::received(&self.name, &self.content, import.encoding)?;
         let mut uploaded = Uploaded::default();
         import.read(&mut input, &mut |mut found| {
             uploaded.warnings = std::mem::take(&mut found.notes);
+            let conflicts = found
+                .pieces
+                .csv_counts()
+                .and_then(|counts| counts.overwrites.conflicts);
+            uploaded
+                .warnings
+                .extend(conflicts.map(|conflicts| conflicts.to_string()));
             take(&mut found, &mut uploaded)
         })?;
         Ok(uploaded)
     }
 }
 
-fn write_all(found: &mut Found<'_>, shared: &Shared, write: &mut Write<'_>) -> Result<(), Failed> {
+/// The request says where the points go, so what an export says about that has no effect.
+fn warn_of_export(piece: &Piece, warnings: &mut Vec<String>) {
+    const WARNING: &str = "the statements, databases and retention policies in the file are ignored, and all points go to the \
+        chosen database; `hyperbytedb import` applies them";
+    let is_comment = matches!(piece, Piece::Comment(text) if !text.starts_with("CONTEXT-"));
+    if !is_comment && !warnings.iter().any(|warning| warning == WARNING) {
+        warnings.push(WARNING.to_string());
+    }
+}
+
+fn write_all(
+    found: &mut Found<'_>,
+    shared: &Shared,
+    write: &mut Write<'_>,
+    warnings: &mut Vec<String>,
+) -> Result<(), Failed> {
     let (mut text, mut lines) = (Vec::new(), Vec::new());
     let precision = found.precision;
     let mut post = |_: &str, body: &Bytes| Ok(write(precision, body));
@@ -183,8 +228,7 @@ fn write_all(found: &mut Found<'_>, shared: &Shared, write: &mut Write<'_>) -> R
                     let line = text.split_off(start);
                     shared.refuse(reason, *number, 1, &line)?;
                 }
-                // The request says where the points go.
-                Piece::Statement(_) | Piece::Comment(_) => text.truncate(start),
+                Piece::Statement(_) | Piece::Comment(_) => warn_of_export(piece, warnings),
             }
         }
         if next.is_none() || text.len() >= BATCH_BYTES {

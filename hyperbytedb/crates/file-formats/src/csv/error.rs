@@ -3,9 +3,10 @@
 use std::fmt;
 use std::io;
 
-use points::FieldType;
 use points::line_protocol::PrintError;
 use thiserror::Error;
+
+use super::Conflicts;
 
 /// A cell that illustrates an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,10 +17,9 @@ pub struct Cell {
 
 impl Cell {
     pub(super) fn new(line: u64, value: &str) -> Self {
-        let end = value.floor_char_boundary(60);
         Self {
             line,
-            value: value[..end].to_string(),
+            value: excerpt(value),
         }
     }
 }
@@ -30,92 +30,188 @@ impl fmt::Display for Cell {
     }
 }
 
+/// The start of a text, short enough for a message.
+pub(super) fn excerpt(text: &str) -> String {
+    text[..text.floor_char_boundary(60)].to_string()
+}
+
+/// Quotes an item of a list option, so that advice can be pasted into a shell.
+fn argument(item: &str) -> String {
+    format!("'{}'", item.replace(',', "\\,").replace('\'', "'\\''"))
+}
+
+fn types_option(column: &str, field_type: &str) -> String {
+    format!("--types {}", argument(&format!("{column}={field_type}")))
+}
+
 /// An error that prevents the import of a whole file, with advice on how to resolve it.
 #[derive(Debug, Error)]
 pub enum CsvError {
     #[error("{0}")]
     Read(#[from] io::Error),
     #[error(
-        "line {line} is not UTF-8; as windows-1252 it has {preview:?}: if that is right, say --encoding windows-1252, else another one, such as windows-1251 or gbk"
+        "cannot use a temporary file to find rows that replace each other: {0}; set TMPDIR to a directory with free space"
+    )]
+    TemporaryFile(io::Error),
+    #[error("the file changed during the import; import it again")]
+    Changed,
+    #[error(
+        "line {line} is not UTF-8; in windows-1252 it reads {preview:?}. If that is right, use --encoding windows-1252, otherwise another encoding such as windows-1251 or gbk"
     )]
     NotUtf8 { line: u64, preview: String },
-    #[error("it has no rows with values")]
+    #[error("line {line}: a quotation mark is opened and not closed")]
+    UnclosedQuote { line: u64 },
+    #[error(
+        "line {line}: the row is longer than 16 MiB; look for a quotation mark that is not closed"
+    )]
+    RowTooLong { line: u64 },
+    #[error("the file has no rows with values")]
     Empty,
+    #[error("no row can be imported; line {line}: {error}")]
+    NoValidRow { line: u64, error: RowError },
     #[error("--{option} {value}: {reason}")]
     Option {
         option: &'static str,
         value: String,
-        reason: &'static str,
+        reason: String,
+    },
+    #[error("line {line}: {reason}")]
+    Annotation { line: u64, reason: String },
+    #[error(
+        "--{option}: there is no column {name:?}; the columns are: {columns}. If the file has no header, use --columns to name them"
+    )]
+    UnknownColumn {
+        option: &'static str,
+        name: String,
+        columns: String,
     },
     #[error(
-        "no column is called {wanted:?}, there are: {found}. Where the file has no header, --columns names them"
+        "use --time to name the column with the time, or several that form it; the columns are: {columns}"
     )]
-    NoColumn { wanted: String, found: String },
-    #[error("--time says which column has the time, there are: {found}")]
-    TimeColumn { found: String },
-    #[error("--measurement says where the points go")]
+    NoTimeColumn { columns: String },
+    #[error(
+        "several columns are called {0:?}, and a row can only have one time; use --columns to give them different names"
+    )]
+    RepeatedTimeColumn(String),
+    #[error(
+        "a tag or field cannot be called \"time\"; add that column to --time or rename it with --columns"
+    )]
+    ReservedName,
+    #[error(
+        "line {line} looks like the header of another table, but has no column {time:?}; import each table from a file of its own"
+    )]
+    UnknownHeader { line: u64, time: String },
+    #[error("#concat refers to {name:?}, but the columns are: {columns}")]
+    UnknownPlaceholder { name: String, columns: String },
+    #[error("the table has a column _field but none called _value")]
+    NoValueColumn,
+    #[error("use --measurement to name the measurement")]
     NoMeasurement,
     #[error(
-        "column {column:?}: {cell} may be day/month or month/day: --time-format dmy, mdy or ymd says in which order they are"
+        "the file has the measurements {0:?} and {1:?}, which --measurement would merge; leave it out, or use --tags to keep their column as a tag"
     )]
-    DateOrder { column: String, cell: Cell },
+    SeveralMeasurements(String, String),
+    #[error("column {column:?}: {cell} can be read as different times; choose with {choices}")]
+    AmbiguousTime {
+        column: String,
+        cell: Cell,
+        choices: String,
+    },
     #[error(
-        "column {column:?}: {cell} is no time that is understood: --time-format says how to read it"
+        "column {column:?}: {cell} does not have the same format as the other times; use --time-format to choose one"
     )]
-    Time { column: String, cell: Cell },
+    MixedTimes { column: String, cell: Cell },
+    #[error("column {column:?}: cannot read {cell} as a time; use --time-format to describe it")]
+    UnreadableTime { column: String, cell: Cell },
     #[error(
-        "column {column:?}: {cell} may have decimals or thousands: --decimal . or --decimal , says how numbers are written"
+        "column {column:?}: {cell} looks like a period; use --period-start to store its start. If it ends with a UTC offset, give --time-format a pattern with %z"
     )]
-    Decimal { column: String, cell: Cell },
+    Period { column: String, cell: Cell },
     #[error(
-        "column {column:?} has numbers, and {cell}: --missing '{}' takes that for no value, --types '{column}=string' takes all of them for text", cell.value
+        "column {column:?}: the zone abbreviation in {cell} is not one of the time zone in use; give --timezone a zone that has it at that time, such as Europe/Berlin for CET and CEST"
     )]
-    Mixed { column: String, cell: Cell },
+    ZoneAbbreviation { column: String, cell: Cell },
     #[error(
-        "column {column:?}: {cell} loses digits as a number: --types '{column}=string' keeps it as text, '{column}=integer' or '{column}=float' makes it a number, --tags '{column}' a tag"
+        "line {line}: this local time occurs twice, because clocks are set back, and the order of rows does not show which is meant; use --ambiguous-time 'earlier' or --ambiguous-time 'later'"
     )]
-    Digits { column: String, cell: Cell },
+    RepeatedHour { line: u64 },
     #[error(
-        "column {column:?} has text, {cell}, which may say whose the other values are: --tags '{column}' makes it a tag, --tags '' leaves it a field"
+        "column {column:?}: the separator in {cell} may mark decimals or thousands; use --decimal . or --decimal , to name the decimal separator"
+    )]
+    AmbiguousDecimal { column: String, cell: Cell },
+    #[error(
+        "column {column:?} has both numbers and {cell}; use --missing {} if that stands for no value, or {} to store the column as text",
+        argument(&cell.value), types_option(column, "string")
+    )]
+    PlaceholderAmongNumbers { column: String, cell: Cell },
+    #[error(
+        "column {column:?}: {cell} may be a negative number; use --accounting to read it as one, or {} to store the column as text",
+        types_option(column, "string")
+    )]
+    AccountingNumber { column: String, cell: Cell },
+    #[error(
+        "column {column:?} has both numbers and {cell}; correct that value, or use {} to store the column as text",
+        types_option(column, "string")
+    )]
+    TextAmongNumbers { column: String, cell: Cell },
+    #[error(
+        "column {column:?}: {cell} may be a code or a list, which a float would not preserve; use {}, {}, {} or --tags {}",
+        types_option(column, "string"),
+        types_option(column, "integer"),
+        types_option(column, "float"),
+        argument(column)
+    )]
+    CodeOrNumber { column: String, cell: Cell },
+    #[error(
+        "column {column:?} has text, such as {cell}; use --tags {} if it identifies the series, or --tags '' to store it as a field",
+        argument(column)
     )]
     TagOrField { column: String, cell: Cell },
-    #[error(
-        "lines {first} and {second} have the same time, and the second would replace the first: --tags names the columns that tell them apart, --tags '' says that there are none"
-    )]
-    Replaced { first: u64, second: u64 },
+    #[error("{0}. To import the file as it is, use --tags ''")]
+    Conflicts(Conflicts),
+}
+
+impl CsvError {
+    pub(super) fn option(option: &'static str, value: &str, reason: impl Into<String>) -> Self {
+        Self::Option {
+            option,
+            value: value.to_string(),
+            reason: reason.into(),
+        }
+    }
 }
 
 /// The reason why a row cannot be converted to a point.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum RowError {
-    #[error("{0:?} is no time as the others are")]
+    #[error("the time, or a part of it, is missing")]
+    NoTime,
+    #[error("cannot read {0:?} as a time")]
     Time(String),
-    #[error(
-        "{0:?} comes twice in that time zone, when clocks are set back; give times in UTC or with an offset"
-    )]
-    Twice(String),
-    #[error("{0:?} does not exist in that time zone, since clocks are set forward")]
-    Skipped(String),
-    #[error("column {column:?}: {value:?} is no {}", name_of(*kind))]
+    #[error("{0:?} is not a period")]
+    NoPeriod(String),
+    #[error("{0:?} does not exist in the time zone, because clocks are set forward")]
+    NonexistentTime(String),
+    #[error("column {column:?}: {value:?} is not {expected}")]
     Value {
         column: String,
         value: String,
-        kind: FieldType,
+        expected: &'static str,
     },
+    #[error("the measurement is missing")]
+    NoMeasurement,
+    #[error("the name of the field is missing")]
+    NoFieldName,
     #[error(
-        "it has {cells} cells, and the header has {columns}; is there a separator inside of a value?"
+        "the row has {cells} cells, but the header names {columns} columns; quote values that contain the delimiter, or use --columns to name all columns"
     )]
-    Cells { cells: usize, columns: usize },
+    TooManyCells { cells: usize, columns: usize },
+    #[error("the file ends in the middle of this row")]
+    Truncated,
+    #[error(
+        "text follows a closing quotation mark; a quotation mark inside of a quoted cell must be doubled"
+    )]
+    StrayQuote,
     #[error("{0}")]
     Print(#[from] PrintError),
-}
-
-/// The name of a type in the `--types` option.
-pub(super) fn name_of(kind: FieldType) -> &'static str {
-    match kind {
-        FieldType::Float => "float",
-        FieldType::Integer | FieldType::Unsigned => "integer",
-        FieldType::Boolean => "boolean",
-        FieldType::String => "string",
-    }
 }

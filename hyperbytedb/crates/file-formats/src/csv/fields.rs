@@ -1,210 +1,237 @@
-//! Infers the types of fields from all of their values.
+//! Infers the types of fields, and the decimal separator, from all of their values.
 
 use std::collections::HashMap;
 
 use foldhash::fast::RandomState;
 use points::FieldType;
-use points::line_protocol::FieldValue;
 
+use super::CsvOptions;
 use super::error::{Cell, CsvError};
-use super::number::{Decimals, Mark, decimals, integer, loses_digits, parse};
-use super::section::is_same;
+use super::number::{DecimalMark, NumberShape, exceeds_float, from_accounting, has_leading_zero};
+use super::value::{is_boolean, is_nan};
 
-/// The kinds of values seen in a field, with the first value of each.
+/// An example for each decimal separator.
 #[derive(Default)]
-pub(super) struct Seen {
-    measurement: String,
-    name: String,
-    number: Option<Cell>,
-    boolean: Option<Cell>,
-    text: Option<Cell>,
-    /// A number that would lose digits as a float.
-    digits: Option<Cell>,
-    has_decimals: bool,
+struct ByMark {
     point: Option<Cell>,
     comma: Option<Cell>,
-    unsure: Option<Cell>,
 }
 
-impl Seen {
-    /// Records a value. `mark` is the decimal separator, if known.
-    pub(super) fn look(&mut self, line: u64, value: &str, mark: Option<Mark>) {
-        let found = match mark {
-            Some(mark) => parse(value, mark).map(|_| Decimals::Absent),
-            None => decimals(value),
-        };
-        if is_nan(value) {
-            return;
+impl ByMark {
+    fn get(&self, mark: DecimalMark) -> Option<&Cell> {
+        match mark {
+            DecimalMark::Point => self.point.as_ref(),
+            DecimalMark::Comma => self.comma.as_ref(),
         }
-        let cell = || Cell::new(line, value);
-        let Some(found) = found else {
-            let kind = match boolean(value) {
-                Some(_) => &mut self.boolean,
-                None => &mut self.text,
-            };
-            kind.get_or_insert_with(cell);
-            return;
-        };
-        self.number.get_or_insert_with(cell);
-        let tells = match found {
-            Decimals::Absent if loses_digits(value) => &mut self.digits,
-            Decimals::Absent => {
-                self.has_decimals |= value.contains(['.', ',']);
-                return;
-            }
-            Decimals::Behind(Mark::Point) => &mut self.point,
-            Decimals::Behind(Mark::Comma) => &mut self.comma,
-            Decimals::Unsure => &mut self.unsure,
-        };
-        self.has_decimals |= found != Decimals::Absent;
-        tells.get_or_insert_with(cell);
     }
 
-    /// The type that fits all values.
-    fn decide(&self) -> Result<FieldType, CsvError> {
+    fn slot(&mut self, mark: DecimalMark) -> &mut Option<Cell> {
+        match mark {
+            DecimalMark::Point => &mut self.point,
+            DecimalMark::Comma => &mut self.comma,
+        }
+    }
+
+    fn any(&self) -> Option<&Cell> {
+        self.point.as_ref().or(self.comma.as_ref())
+    }
+}
+
+/// A field, with the first example of each kind of value that it has.
+#[derive(Default)]
+pub(super) struct Field {
+    measurement: String,
+    pub(super) name: String,
+    /// The type from the options or, after the survey, the inferred one.
+    pub(super) field_type: Option<FieldType>,
+    pub(super) is_type_given: bool,
+    has_numbers: bool,
+    integer: Option<Cell>,
+    requires: ByMark,
+    ambiguous: ByMark,
+    triple: ByMark,
+    groups: Option<Cell>,
+    leading_zero: Option<Cell>,
+    exceeds_float: Option<Cell>,
+    boolean: Option<Cell>,
+    /// A text without digits, such as `n/a`.
+    word: Option<Cell>,
+    /// A text with digits, such as `<0.1`.
+    other_text: Option<Cell>,
+}
+
+impl Field {
+    /// Records a value.
+    pub(super) fn observe(&mut self, line: u64, text: &str, options: &CsvOptions) {
+        let text = text.trim();
+        let negative = options.accounting.then(|| from_accounting(text)).flatten();
+        let number = negative.as_deref().unwrap_or(text);
+        let shape = NumberShape::detect(number);
+        let shape = shape.filter(|shape| options.decimal.is_none_or(|mark| shape.allows(mark)));
+        self.has_numbers |= shape.is_some();
+        let example = match shape {
+            Some(NumberShape::Integer) if exceeds_float(number) => &mut self.exceeds_float,
+            Some(NumberShape::Integer) if has_leading_zero(number) => &mut self.leading_zero,
+            Some(NumberShape::Integer) => &mut self.integer,
+            Some(NumberShape::Requires(mark)) => self.requires.slot(mark),
+            Some(NumberShape::Ambiguous(mark)) => self.ambiguous.slot(mark),
+            Some(NumberShape::Triple(mark)) => self.triple.slot(mark),
+            Some(NumberShape::Groups(_)) => &mut self.groups,
+            None if is_nan(text) => return,
+            None if is_boolean(text) => &mut self.boolean,
+            None if text.bytes().any(|byte| byte.is_ascii_digit()) => &mut self.other_text,
+            None => &mut self.word,
+        };
+        example.get_or_insert_with(|| Cell::new(line, text));
+    }
+
+    /// The first value of a field that has only text and no type from the options.
+    pub(super) fn untyped_text(&self) -> Option<&Cell> {
+        let text = self.word.as_ref().or(self.other_text.as_ref());
+        text.filter(|_| !self.has_numbers && self.field_type.is_none())
+    }
+
+    /// The type that fits all values; `None` if there were none to infer it from.
+    fn infer_type(&self) -> Result<Option<FieldType>, CsvError> {
+        if !self.has_numbers {
+            let text = self.untyped_text().map(|_| FieldType::String);
+            return Ok(text.or(self.boolean.as_ref().map(|_| FieldType::Boolean)));
+        }
         let column = self.name.clone();
-        let others = self.text.as_ref().or(self.boolean.as_ref());
-        match (&self.number, others, &self.digits) {
-            (Some(_), Some(cell), _) => Err(CsvError::Mixed {
-                column,
-                cell: cell.clone(),
-            }),
-            (Some(_), None, Some(cell)) if !self.has_decimals => Err(CsvError::Digits {
-                column,
-                cell: cell.clone(),
-            }),
-            (Some(_), None, _) => Ok(FieldType::Float),
-            _ if self.text.is_some() => Ok(FieldType::String),
-            _ if self.boolean.is_some() => Ok(FieldType::Boolean),
-            // All values are `NaN`.
-            _ => Ok(FieldType::Float),
+        // Only a text without digits gets the advice to drop it.
+        if let Some(cell) = self.other_text.clone().or(self.boolean.clone()) {
+            return Err(match from_accounting(&cell.value) {
+                Some(_) => CsvError::AccountingNumber { column, cell },
+                None => CsvError::TextAmongNumbers { column, cell },
+            });
         }
+        if let Some(cell) = self.word.clone() {
+            return Err(CsvError::PlaceholderAmongNumbers { column, cell });
+        }
+        let has_fractions = self.requires.any().or(self.ambiguous.any()).is_some();
+        let code = self.leading_zero.as_ref().filter(|_| !has_fractions);
+        match self
+            .exceeds_float
+            .as_ref()
+            .or(self.groups.as_ref())
+            .or(code)
+            .cloned()
+        {
+            Some(cell) => Err(CsvError::CodeOrNumber { column, cell }),
+            None => Ok(Some(FieldType::Float)),
+        }
+    }
+
+    /// A number that cannot safely be read with the decimal separator that other columns use.
+    ///
+    /// Dropping a separator multiplies a value by 1,000, so the column itself must support that: it has the decimal
+    /// separator too, or whole numbers. A column of coordinates such as `52.520` in a German file has neither.
+    fn doubtful_number(&self, mark: DecimalMark) -> Option<&Cell> {
+        let other = match mark {
+            DecimalMark::Point => DecimalMark::Comma,
+            DecimalMark::Comma => DecimalMark::Point,
+        };
+        let contrary = self.requires.get(other).or(self.triple.get(other));
+        let grouped = self.ambiguous.get(other).filter(|_| self.integer.is_none());
+        let unsupported = self.triple.get(mark).or(grouped);
+        contrary.or(unsupported.filter(|_| self.requires.get(mark).is_none()))
     }
 }
 
-/// The fields of a file, indexed by measurement and name.
-pub(super) struct Fields<T> {
+/// The fields of a file, by measurement and name.
+#[derive(Default)]
+pub(super) struct Fields {
     index: HashMap<String, HashMap<String, usize, RandomState>, RandomState>,
-    pub(super) all: Vec<T>,
-    /// The fields of the previous row, in order. Most rows have the same fields as the one before, which saves a
-    /// lookup.
-    latest: Vec<usize>,
+    pub(super) all: Vec<Field>,
 }
 
-impl<T> Default for Fields<T> {
-    fn default() -> Self {
-        Self {
-            index: HashMap::default(),
-            all: Vec::new(),
-            latest: Vec::new(),
+/// The field that each column had in the previous row, which saves a lookup for almost every cell.
+#[derive(Default)]
+pub(super) struct FieldCache(Vec<usize>);
+
+impl Fields {
+    /// Finds the position in `all` of the field in a column.
+    pub(super) fn find(
+        &self,
+        cache: &mut FieldCache,
+        column: usize,
+        measurement: &str,
+        name: &str,
+    ) -> Option<usize> {
+        if column >= cache.0.len() {
+            cache.0.resize(column + 1, 0);
         }
-    }
-}
-
-impl<T> Fields<T> {
-    pub(super) fn get(&self, measurement: &str, name: &str) -> Option<&T> {
-        let at = self.index.get(measurement)?.get(name)?;
-        self.all.get(*at)
-    }
-}
-
-impl Fields<Seen> {
-    /// The values seen in a field. `number` is the field's index in its row.
-    pub(super) fn of(&mut self, number: usize, measurement: &str, name: &str) -> &mut Seen {
-        let is_it = |at: &usize| {
-            let seen = &self.all[*at];
-            seen.name == name && seen.measurement == measurement
-        };
-        if let Some(at) = self.latest.get(number).copied().filter(is_it) {
-            return &mut self.all[at];
+        let cached = self.all.get(cache.0[column]);
+        if !cached.is_some_and(|field| field.name == name && field.measurement == measurement) {
+            cache.0[column] = *self.index.get(measurement)?.get(name)?;
         }
-        let names = self.index.get(measurement);
-        let known = names.and_then(|names| names.get(name)).copied();
-        let at = known.unwrap_or_else(|| {
-            self.all.push(Seen {
-                measurement: measurement.to_string(),
-                name: name.to_string(),
-                ..Seen::default()
-            });
-            let names = self.index.entry(measurement.to_string()).or_default();
-            names.insert(name.to_string(), self.all.len() - 1);
-            self.all.len() - 1
+        Some(cache.0[column])
+    }
+
+    /// Adds a field and returns its position in `all`.
+    pub(super) fn insert(
+        &mut self,
+        measurement: &str,
+        name: &str,
+        field_type: Option<FieldType>,
+    ) -> usize {
+        let names = self.index.entry(measurement.to_string()).or_default();
+        names.insert(name.to_string(), self.all.len());
+        self.all.push(Field {
+            measurement: measurement.to_string(),
+            name: name.to_string(),
+            field_type,
+            is_type_given: field_type.is_some(),
+            ..Field::default()
         });
-        self.latest.truncate(number);
-        self.latest.push(at);
-        &mut self.all[at]
+        self.all.len() - 1
     }
 
-    /// The fields with text values, and the first such value of each.
-    pub(super) fn texts(&self) -> impl Iterator<Item = (&str, &Cell)> {
-        let texts = self.all.iter().filter(|seen| seen.number.is_none());
-        texts.filter_map(|seen| Some((seen.name.as_str(), seen.text.as_ref()?)))
-    }
-
-    /// Determines the type of each field, including the types set by options, and the decimal separator.
-    pub(super) fn decide(
-        self,
-        told: &[(String, FieldType)],
-        mark: Option<Mark>,
-    ) -> Result<(Fields<FieldType>, Mark), CsvError> {
-        let mut types = Vec::with_capacity(self.all.len());
-        for seen in &self.all {
-            let told = told.iter().find(|(name, _)| is_same(name, &seen.name));
-            types.push(match told {
-                Some((_, kind)) => *kind,
-                None => seen.decide()?,
-            });
+    /// Gives a type to each field that has none from the options.
+    pub(super) fn infer_types(&mut self) -> Result<(), CsvError> {
+        for field in self
+            .all
+            .iter_mut()
+            .filter(|field| field.field_type.is_none())
+        {
+            field.field_type = field.infer_type()?;
         }
-        let is_number = |kind: FieldType| !matches!(kind, FieldType::String | FieldType::Boolean);
-        let numbers = self.all.iter().zip(&types);
-        let numbers: Vec<&Seen> = numbers
-            .filter(|(_, kind)| is_number(**kind))
-            .map(|(seen, _)| seen)
-            .collect();
-        let first = |of: fn(&Seen) -> &Option<Cell>| {
-            let mut cells = numbers
-                .iter()
-                .filter_map(|seen| Some((seen.name.clone(), of(seen).clone()?)));
-            cells.next()
+        Ok(())
+    }
+
+    /// The fields that are stored as numbers and whose notation is not declared.
+    pub(super) fn numeric(&self) -> impl Iterator<Item = &Field> + Clone {
+        let is_text = |field: &Field| {
+            matches!(
+                field.field_type,
+                Some(FieldType::String | FieldType::Boolean)
+            )
         };
-        let (point, comma) = (first(|seen| &seen.point), first(|seen| &seen.comma));
-        let mark = match (mark, point, comma, first(|seen| &seen.unsure)) {
-            (Some(mark), ..) => mark,
-            (None, Some(_), None, _) => Mark::Point,
-            (None, None, Some(_), _) => Mark::Comma,
-            (None, None, None, None) => Mark::Point,
-            (None, _, Some((column, cell)), _) | (None, .., Some((column, cell))) => {
-                return Err(CsvError::Decimal { column, cell });
+        self.all
+            .iter()
+            .filter(move |field| field.has_numbers && !is_text(field))
+    }
+
+    /// Determines the decimal separator. `default` applies if no number reveals it.
+    pub(super) fn infer_mark(&self, default: Option<DecimalMark>) -> Result<DecimalMark, CsvError> {
+        let is_required = |mark: &DecimalMark| {
+            self.numeric()
+                .any(|field| field.requires.get(*mark).is_some())
+        };
+        let mark = [DecimalMark::Point, DecimalMark::Comma]
+            .into_iter()
+            .find(is_required)
+            .or(default);
+        for field in self.numeric() {
+            let doubtful = match mark {
+                Some(mark) => field.doubtful_number(mark),
+                None => field.ambiguous.any().or(field.triple.any()),
+            };
+            if let Some(cell) = doubtful.cloned() {
+                let column = field.name.clone();
+                return Err(CsvError::AmbiguousDecimal { column, cell });
             }
-        };
-        let fields = Fields {
-            index: self.index,
-            all: types,
-            latest: Vec::new(),
-        };
-        Ok((fields, mark))
-    }
-}
-
-/// Returns true for texts that programs write for NaN. In a field of strings, they are ordinary strings.
-pub(super) fn is_nan(text: &str) -> bool {
-    text.eq_ignore_ascii_case("nan")
-}
-
-/// Converts a value to the type of its field.
-pub(super) fn value_of(text: &str, kind: FieldType, mark: Mark) -> Option<FieldValue<'_>> {
-    match kind {
-        FieldType::Float => parse(text, mark).map(FieldValue::Float),
-        FieldType::Integer | FieldType::Unsigned => integer(text, mark).map(FieldValue::Integer),
-        FieldType::Boolean => boolean(text).map(FieldValue::Boolean),
-        FieldType::String => Some(FieldValue::String(text)),
-    }
-}
-
-fn boolean(text: &str) -> Option<bool> {
-    match text {
-        "true" | "True" | "TRUE" => Some(true),
-        "false" | "False" | "FALSE" => Some(false),
-        _ => None,
+        }
+        Ok(mark.unwrap_or(DecimalMark::Point))
     }
 }

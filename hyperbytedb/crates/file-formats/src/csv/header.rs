@@ -1,133 +1,199 @@
-//! Finds the header and the delimiter of a table.
+//! Finds the delimiter and the header at the start of a file.
 
-use csv::{ReaderBuilder, StringRecord, Terminator};
-
-use super::section::is_same;
-use super::{CsvError, CsvOptions};
+use super::record::{Record, RecordReader};
+use super::table::{find_column, is_time_name, unique_names};
+use super::{CsvError, CsvOptions, Dialect};
 
 /// The header must be among this many rows.
-const ROWS: usize = 100;
+const ROWS_MAX: usize = 1000;
+/// The number of rows, such as units, that may stand between the header and the data.
+pub(super) const UNIT_ROWS_MAX: usize = 4;
 const DELIMITERS: [u8; 4] = *b",;\t|";
-/// Common names of time columns.
-const TIMES: [&str; 6] = [
-    "time",
-    "timestamp",
-    "datetime",
-    "date",
-    "date_time",
-    "_time",
-];
 
-/// The start of a table.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Header {
+/// How to start reading a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Layout {
+    pub(super) dialect: Dialect,
     pub(super) delimiter: u8,
-    pub(super) names: Vec<String>,
-    /// The line of the header; data rows follow it.
-    pub(super) line: u64,
-    /// The columns that form the time.
-    pub(super) time: Vec<String>,
+    /// The number of lines before the header, or before the data if an option names the columns.
+    pub(super) skipped_lines: u64,
+    /// How many of them the options do not account for.
+    pub(super) title_lines: u64,
 }
 
-type Row = (u64, Vec<String>);
+/// The first rows of a file, as split by one delimiter.
+struct Sample {
+    delimiter: u8,
+    rows: Vec<Record>,
+}
 
-impl Header {
-    /// Finds the header in the first bytes of a file. It is the first row with all columns that the options name, or
-    /// with a common name of a time column.
-    pub(super) fn find(head: &[u8], options: &CsvOptions) -> Result<Self, CsvError> {
-        let told = head
-            .strip_prefix(b"sep=")
-            .and_then(|rest| rest.first().copied());
+impl Layout {
+    /// Determines the layout from the first bytes of a file.
+    pub(super) fn detect(head: &[u8], options: &CsvOptions) -> Result<Self, CsvError> {
+        let head = String::from_utf8_lossy(head);
         // Spreadsheets write a `sep=` line to declare the delimiter.
-        let skipped = options.skip_rows.max(u64::from(told.is_some()));
-        let all = match options.delimiter.or(told) {
+        let declared = head
+            .strip_prefix("sep=")
+            .and_then(|rest| rest.bytes().next());
+        let declared = declared.filter(u8::is_ascii);
+        let skipped_lines = options.skip_rows.max(u64::from(declared.is_some()));
+        let lines = head.split_inclusive('\n');
+        let rest: String = lines
+            .skip(skipped_lines.try_into().unwrap_or(usize::MAX))
+            .collect();
+        let delimiters = match options.delimiter.or(declared) {
             Some(delimiter) => vec![delimiter],
             None => DELIMITERS.to_vec(),
         };
-        let readings: Vec<(u8, Vec<Row>)> = all
-            .into_iter()
-            .map(|delimiter| (delimiter, rows(head, delimiter, skipped)))
-            .collect();
-        let headers = readings
+        let layout = Self {
+            dialect: Dialect::Plain,
+            delimiter: b',',
+            skipped_lines,
+            title_lines: 0,
+        };
+        let samples = delimiters
             .iter()
-            .filter_map(|(delimiter, rows)| header(*delimiter, rows, skipped, options));
-        if let Some(header) = headers.max_by_key(|header| header.names.len()) {
-            return match header.time.len() {
-                1 => Ok(header),
-                _ if !options.time.is_empty() => Ok(header),
-                _ => Err(CsvError::TimeColumn {
-                    found: header.names.join(", "),
-                }),
-            };
+            .map(|delimiter| Sample::new(&rest, *delimiter));
+        let samples: Vec<Sample> = samples.collect();
+        if !options.columns.is_empty() {
+            let delimiter = delimiter_for_columns(&samples, &options.columns)?;
+            return Ok(Self {
+                delimiter,
+                ..layout
+            });
         }
-        let all = readings.iter().flat_map(|(_, rows)| rows);
-        // The first of the rows with the most cells.
-        let widest = all.rev().max_by_key(|(_, cells)| cells.len());
-        let names = widest
-            .map(|(_, cells)| cells.as_slice())
-            .unwrap_or_default();
-        if names.is_empty() {
-            return Err(CsvError::Empty);
+        let dialect = Dialect::detect(&rest);
+        if dialect != Dialect::Plain {
+            // A bar separates a name from its type here.
+            let usable = samples
+                .iter()
+                .filter(|sample| sample.delimiter != b'|' || samples.len() == 1);
+            let widest = usable.rev().max_by_key(|sample| sample.typical_width());
+            let delimiter = widest.map_or(b',', |sample| sample.delimiter);
+            return Ok(Self {
+                dialect,
+                delimiter,
+                ..layout
+            });
         }
-        let found = names.join(", ");
-        let missing = wanted(options).find(|name| !has(names, name));
-        Err(match missing {
-            Some(wanted) => CsvError::NoColumn {
-                wanted: wanted.clone(),
-                found,
-            },
-            None => CsvError::TimeColumn { found },
+        let headers = samples
+            .iter()
+            .filter_map(|sample| Some((sample, sample.header(options)?)));
+        let Some((sample, header)) = headers.max_by_key(|(_, header)| header.width()) else {
+            return Err(missing_header(&samples, options));
+        };
+        Ok(Self {
+            delimiter: sample.delimiter,
+            skipped_lines: skipped_lines + header.line - 1,
+            title_lines: header.line - 1,
+            ..layout
         })
     }
 }
 
-fn wanted(options: &CsvOptions) -> impl Iterator<Item = &String> {
-    options.time.iter().chain(options.tags.iter().flatten())
-}
-
-fn has(names: &[String], wanted: &str) -> bool {
-    names.iter().any(|name| is_same(wanted, name))
-}
-
-fn header(delimiter: u8, rows: &[Row], skipped: u64, options: &CsvOptions) -> Option<Header> {
-    let time_of = |names: &[String]| match options.time.as_slice() {
-        [] => {
-            let is_time = |name: &&String| TIMES.iter().any(|time| is_same(time, name));
-            names.iter().filter(is_time).cloned().collect()
+impl Sample {
+    fn new(text: &str, delimiter: u8) -> Self {
+        let mut reader = RecordReader::new(text.as_bytes(), delimiter, Dialect::Plain);
+        let mut rows = Vec::new();
+        let mut record = Record::default();
+        // With the wrong delimiter, quoting looks broken. With the right one, the survey reports it.
+        while rows.len() < ROWS_MAX && reader.read(&mut record).unwrap_or(false) {
+            if record.width() > 0 {
+                rows.push(std::mem::take(&mut record));
+            }
         }
-        told => told.to_vec(),
-    };
-    let is_header = |names: &[String]| {
-        !time_of(names).is_empty() && wanted(options).all(|name| has(names, name))
-    };
-    let (line, names) = match options.columns.as_slice() {
-        [] => rows.iter().find(|(_, cells)| is_header(cells)).cloned()?,
-        names => {
-            let fits = rows.first()?.1.len() == names.len() && is_header(names);
-            fits.then(|| (skipped, names.to_vec()))?
-        }
-    };
-    Some(Header {
-        delimiter,
-        time: time_of(&names),
-        names,
-        line,
-    })
+        Self { delimiter, rows }
+    }
+
+    /// The number of cells in the first row that is neither a comment nor an annotation.
+    fn typical_width(&self) -> usize {
+        let mut rows = self.rows.iter().filter(|row| !row.cell(0).starts_with('#'));
+        rows.next()
+            .filter(|row| !row.has_stray_quote)
+            .map_or(0, Record::len)
+    }
+
+    /// The first row that names the time column and has data below it. A title such as `Date,2026-01-31` also names
+    /// the time, but has none.
+    fn header(&self, options: &CsvOptions) -> Option<&Record> {
+        let rows = self.rows.iter().enumerate();
+        let candidates = rows.filter_map(|(index, row)| Some((index, time_column(row, options)?)));
+        let has_data = |(index, time): &(usize, usize)| {
+            let below = self.rows[index + 1..].iter().take(UNIT_ROWS_MAX + 1);
+            let mut below = below.take_while(|row| {
+                time_column(row, options).is_none() || resembles_time(row.cell(*time))
+            });
+            below.any(|row| {
+                row.width() <= self.rows[*index].len() && resembles_time(row.cell(*time))
+            })
+        };
+        let found = candidates
+            .clone()
+            .find(has_data)
+            .or_else(|| candidates.clone().next());
+        found.map(|(index, _)| &self.rows[index])
+    }
 }
 
-fn rows(head: &[u8], delimiter: u8, skipped: u64) -> Vec<Row> {
-    let text = String::from_utf8_lossy(head);
-    let mut reader = ReaderBuilder::new()
-        .terminator(Terminator::Any(b'\n'))
-        .has_headers(false)
-        .flexible(true)
-        .delimiter(delimiter)
-        .from_reader(text.as_bytes());
-    let records = reader.records().filter_map(Result::ok);
-    let rows = records.filter_map(|record: StringRecord| {
-        let line = record.position()?.line();
-        let cells = record.iter().map(|cell| cell.trim().to_string());
-        (line > skipped).then(|| (line, cells.collect()))
-    });
-    rows.take(ROWS).collect()
+/// Tells a time from a column name such as `PM10`, whatever its format.
+pub(super) fn resembles_time(text: &str) -> bool {
+    text.starts_with(|first: char| first.is_ascii_digit() || first == '-')
+        || text.bytes().filter(u8::is_ascii_digit).count() >= 4
+}
+
+/// The position of the time column if the row is a header.
+fn time_column(row: &Record, options: &CsvOptions) -> Option<usize> {
+    let names = unique_names(row.cells());
+    if options.time.is_empty() {
+        return names.iter().position(|name| is_time_name(name));
+    }
+    let mut positions = options.time.iter().map(|name| find_column(&names, name));
+    positions
+        .next()?
+        .filter(|_| positions.all(|position| position.is_some()))
+}
+
+fn delimiter_for_columns(samples: &[Sample], columns: &[String]) -> Result<u8, CsvError> {
+    let fitting_rows = |sample: &&Sample| {
+        let fits = |row: &&Record| (row.width()..=row.len()).contains(&columns.len());
+        sample.rows.iter().filter(fits).count()
+    };
+    // `1,5;2` has two cells with either delimiter. The comma comes first, so the other one wins a tie.
+    match samples.iter().max_by_key(fitting_rows) {
+        Some(sample) if fitting_rows(&sample) > 0 => Ok(sample.delimiter),
+        _ => {
+            let cells = samples.iter().map(Sample::typical_width).max().unwrap_or(0);
+            let reason = format!(
+                "these are {} names, but the first row has {cells} cells",
+                columns.len()
+            );
+            Err(CsvError::option("columns", &columns.join(","), reason))
+        }
+    }
+}
+
+fn missing_header(samples: &[Sample], options: &CsvOptions) -> CsvError {
+    let rows = samples.iter().flat_map(|sample| &sample.rows);
+    // The header is probably the first of the rows with the most names.
+    let is_name = |cell: &&str| !cell.is_empty() && !resembles_time(cell);
+    let likeliest = rows
+        .rev()
+        .max_by_key(|row| (row.cells().filter(is_name).count(), row.len()));
+    let Some(row) = likeliest else {
+        return CsvError::Empty;
+    };
+    let names = unique_names(row.cells().take(row.width()));
+    let columns = names.join(", ");
+    match options
+        .time
+        .iter()
+        .find(|name| find_column(&names, name).is_none())
+    {
+        Some(name) => CsvError::UnknownColumn {
+            option: "time",
+            name: name.clone(),
+            columns,
+        },
+        None => CsvError::NoTimeColumn { columns },
+    }
 }

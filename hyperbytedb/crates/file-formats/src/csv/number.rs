@@ -1,150 +1,225 @@
 //! Parses numbers as people and spreadsheets write them.
 
+use std::borrow::Cow;
+
 /// The decimal separator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mark {
+pub enum DecimalMark {
     Point,
     Comma,
 }
 
-impl Mark {
-    fn sign(self) -> char {
+impl DecimalMark {
+    fn symbol(self) -> char {
         match self {
-            Mark::Point => '.',
-            Mark::Comma => ',',
+            Self::Point => '.',
+            Self::Comma => ',',
         }
     }
 
-    fn other(self) -> Self {
+    /// The thousands separator that goes with this decimal separator.
+    fn opposite(self) -> Self {
         match self {
-            Mark::Point => Mark::Comma,
-            Mark::Comma => Mark::Point,
+            Self::Point => Self::Comma,
+            Self::Comma => Self::Point,
         }
     }
 }
 
-/// The decimal separator that a number reveals.
+/// What the text of a number reveals about its notation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Decimals {
-    /// The number contains no separator.
-    Absent,
-    /// The decimals follow this separator.
-    Behind(Mark),
-    /// Ambiguous: `1.234` may be a decimal number or have a thousands separator.
-    Unsure,
+pub(super) enum NumberShape {
+    /// Reads the same with either decimal separator: `12`, `1 234`.
+    Integer,
+    /// Needs this decimal separator: `21.5`, `1,234,567`.
+    Requires(DecimalMark),
+    /// Has this separator, which may mark decimals or thousands: `1.234`.
+    Ambiguous(DecimalMark),
+    /// A number with this decimal separator, or a list of three: `118,118,118`.
+    Triple(DecimalMark),
+    /// Four or more groups of digits, as in a list or an IP address. As a number it needs this decimal separator.
+    Groups(Option<DecimalMark>),
 }
 
-/// Determines how a number is written; `None` if the text is not a number.
-pub(super) fn decimals(text: &str) -> Option<Decimals> {
-    let unsigned = text.strip_prefix(['-', '+', '\u{2212}']).unwrap_or(text);
-    if !unsigned.starts_with(|first: char| first.is_ascii_digit() || matches!(first, '.' | ',')) {
+impl NumberShape {
+    /// Classifies a text; `None` if it is not a number.
+    pub(super) fn detect(text: &str) -> Option<Self> {
+        if let Some((whole, mark, fraction)) = split_simple(text) {
+            return Some(match mark {
+                None => Self::Integer,
+                Some(mark) if is_first_group(whole) && fraction.len() == 3 => Self::Ambiguous(mark),
+                Some(mark) => Self::Requires(mark),
+            });
+        }
+        let (point, comma) = (
+            parse_float(text, DecimalMark::Point),
+            parse_float(text, DecimalMark::Comma),
+        );
+        let mark = match (point, comma) {
+            (None, None) => return None,
+            (Some(_), None) => Some(DecimalMark::Point),
+            (None, Some(_)) => Some(DecimalMark::Comma),
+            _ if text.contains('.') => return Some(Self::Ambiguous(DecimalMark::Point)),
+            _ if text.contains(',') => return Some(Self::Ambiguous(DecimalMark::Comma)),
+            _ => None,
+        };
+        let has_fraction = mark.is_some_and(|mark| text.contains(mark.symbol()));
+        let groups = text.split(|letter: char| !letter.is_ascii_digit());
+        let groups: Vec<&str> = groups.filter(|group| !group.is_empty()).collect();
+        Some(match (mark, groups.as_slice()) {
+            (Some(mark), _) if has_fraction => Self::Requires(mark),
+            (_, [_, _, _, _, ..]) => Self::Groups(mark),
+            (Some(mark), [first, _, _]) if first.len() == 3 => Self::Triple(mark),
+            (Some(mark), _) => Self::Requires(mark),
+            (None, _) => Self::Integer,
+        })
+    }
+
+    /// Returns true if the number can be read with this decimal separator.
+    pub(super) fn allows(self, mark: DecimalMark) -> bool {
+        match self {
+            Self::Integer | Self::Ambiguous(_) | Self::Groups(None) => true,
+            Self::Requires(needed) | Self::Triple(needed) | Self::Groups(Some(needed)) => {
+                needed == mark
+            }
+        }
+    }
+}
+
+/// Splits the most common form, `-12.5`, into the digits before the separator, the separator, and the digits after it.
+fn split_simple(text: &str) -> Option<(&str, Option<DecimalMark>, &str)> {
+    let unsigned = text.strip_prefix('-').unwrap_or(text);
+    let digits = unsigned.bytes().take_while(u8::is_ascii_digit).count();
+    let (whole, rest) = unsigned.split_at(digits);
+    // More digits may be out of range.
+    if !(1..300).contains(&digits) {
         return None;
     }
-    let count = |sign: char| unsigned.matches(sign).count();
-    let found = match (count('.'), count(',')) {
-        (0, 0) => Decimals::Absent,
-        (1, 0) => single(unsigned, Mark::Point),
-        (0, 1) => single(unsigned, Mark::Comma),
-        // Only a thousands separator occurs more than once.
-        (_, 0) => Decimals::Behind(Mark::Comma),
-        (0, _) => Decimals::Behind(Mark::Point),
-        _ => match unsigned.rfind('.') > unsigned.rfind(',') {
-            true => Decimals::Behind(Mark::Point),
-            false => Decimals::Behind(Mark::Comma),
-        },
+    let mark = match rest.bytes().next() {
+        None => return Some((whole, None, "")),
+        Some(b'.') => DecimalMark::Point,
+        Some(b',') => DecimalMark::Comma,
+        Some(_) => return None,
     };
-    let mark = match found {
-        Decimals::Behind(mark) => mark,
-        _ => Mark::Point,
-    };
-    let is_number = parse(text, mark).is_some() || parse(text, mark.other()).is_some();
-    is_number.then_some(found)
+    let fraction = &rest[1..];
+    is_digits(fraction).then_some((whole, Some(mark), fraction))
 }
 
-/// Classifies a number with one separator. Three digits after it may be thousands.
-fn single(unsigned: &str, mark: Mark) -> Decimals {
-    let (whole, rest) = unsigned.split_once(mark.sign()).unwrap_or_default();
-    let is_group = (1..=3).contains(&whole.len()) && !whole.starts_with('0');
-    let is_thousands = rest.len() == 3 && rest.bytes().all(|byte| byte.is_ascii_digit());
-    match is_group && is_thousands {
-        true => Decimals::Unsure,
-        false => Decimals::Behind(mark),
-    }
+pub(super) fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Parses a number with the given decimal separator and optional thousands separators.
-pub(super) fn parse(text: &str, mark: Mark) -> Option<f64> {
-    let is_plain = |byte| matches!(byte, b'0'..=b'9' | b'.' | b'-' | b'+' | b'e' | b'E');
-    let value = match mark == Mark::Point && text.bytes().all(is_plain) {
-        true => text.parse(),
-        false => plain(text, mark)?.parse(),
-    };
-    value.ok().filter(|value: &f64| value.is_finite())
+/// Returns true if a thousands separator may follow these digits.
+fn is_first_group(digits: &str) -> bool {
+    digits.len() <= 3 && is_digits(digits) && !digits.starts_with('0')
 }
 
-/// Parses an integer.
-pub(super) fn integer(text: &str, mark: Mark) -> Option<i64> {
-    text.parse()
+/// Parses a finite number with the given decimal separator and optional thousands separators.
+pub(super) fn parse_float(text: &str, mark: DecimalMark) -> Option<f64> {
+    let value: f64 = normalize(text, mark)?.parse().ok()?;
+    value.is_finite().then_some(value)
+}
+
+/// Parses a whole number, which may have a fraction of zeros.
+pub(super) fn parse_integer(text: &str, mark: DecimalMark) -> Option<i128> {
+    let text = normalize(text, mark)?;
+    let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
+    whole
+        .parse()
         .ok()
-        .or_else(|| plain(text, mark)?.parse().ok())
-}
-
-/// Returns true if a float would lose digits: leading zeros, or more digits than its precision.
-pub(super) fn loses_digits(text: &str) -> bool {
-    let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
-    let is_whole = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
-    is_whole
-        && (digits.len() > 1 && digits.starts_with('0')
-            || digits.parse::<u64>().map_or(true, |value| value > 1 << 53))
+        .filter(|_| fraction.bytes().all(|digit| digit == b'0'))
 }
 
 /// Removes thousands separators and replaces the decimal separator by a point.
-fn plain(text: &str, mark: Mark) -> Option<String> {
+fn normalize(text: &str, mark: DecimalMark) -> Option<Cow<'_, str>> {
+    let is_plain = |byte| matches!(byte, b'0'..=b'9' | b'.' | b'-' | b'+' | b'e' | b'E');
+    if text
+        .bytes()
+        .all(|byte| is_plain(byte) && (byte != b'.' || mark == DecimalMark::Point))
+    {
+        return Some(text.into());
+    }
     let (sign, digits) = match text.strip_prefix(['-', '\u{2212}']) {
         Some(digits) => ("-", digits),
         None => ("", text.strip_prefix('+').unwrap_or(text)),
     };
-    let end = digits.find(['e', 'E', mark.sign()]).unwrap_or(digits.len());
+    let end = digits
+        .find(['e', 'E', mark.symbol()])
+        .unwrap_or(digits.len());
     let (whole, rest) = digits.split_at(end);
-    let is_apart = |letter: char| {
-        letter == mark.other().sign()
-            || matches!(letter, ' ' | '\'' | '\u{a0}' | '\u{202f}' | '\u{2019}')
-    };
-    let mut groups = whole.split(is_apart);
+    let separators = [
+        mark.opposite().symbol(),
+        ' ',
+        '\'',
+        '\u{a0}',
+        '\u{202f}',
+        '\u{2019}',
+    ];
+    let mut groups = whole.split(separators);
     let first = groups.next()?;
-    let mut out = format!("{sign}{first}");
+    let mut plain = String::with_capacity(text.len());
+    plain.extend([sign, first]);
     for group in groups {
-        if first.is_empty() || first.len() > 3 || group.len() != 3 {
+        if !is_first_group(first) || group.len() != 3 {
             return None;
         }
-        out.push_str(group);
+        plain.push_str(group);
     }
-    out.push_str(&rest.replacen(mark.sign(), ".", 1));
-    let is_number = |byte| matches!(byte, b'0'..=b'9' | b'.' | b'-' | b'+' | b'e' | b'E');
-    out.bytes().all(is_number).then_some(out)
+    match rest.strip_prefix(mark.symbol()) {
+        Some(fraction) => plain.extend([".", fraction]),
+        None => plain.push_str(rest),
+    }
+    plain.bytes().all(is_plain).then_some(plain.into())
+}
+
+/// Rewrites `(3.5)` and `3.5-` as `-3.5`; `None` for any other form.
+pub(super) fn from_accounting(text: &str) -> Option<String> {
+    let enclosed = || text.strip_prefix('(')?.strip_suffix(')');
+    let digits = text.strip_suffix('-').or_else(enclosed)?.trim();
+    let negative = format!("-{digits}");
+    NumberShape::detect(&negative).map(|_| negative)
+}
+
+/// Returns true for a whole number with a leading zero, as in a postal code.
+pub(super) fn has_leading_zero(text: &str) -> bool {
+    let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
+    digits.len() > 1 && digits.starts_with('0') && is_digits(digits)
+}
+
+/// Returns true for a whole number that a float would change.
+pub(super) fn exceeds_float(text: &str) -> bool {
+    let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
+    let differs = |value: f64| {
+        let digits = digits.trim_start_matches('0');
+        value != 0.0 && value.to_string() != digits && format!("{value:.0}") != digits
+    };
+    digits.len() > 15 && is_digits(digits) && digits.parse().is_ok_and(differs)
 }
 
 #[cfg(test)]
 mod tests {
+    use super::DecimalMark::{Comma, Point};
     use super::*;
     use proptest::prelude::*;
 
     #[test]
-    fn numbers_tell_how_they_are_written() {
-        use Decimals::{Absent, Behind, Unsure};
-        for (text, wanted) in [
-            ("1", Some(Absent)),
-            ("-12e3", Some(Absent)),
-            ("1 234", Some(Absent)),
-            ("21.5", Some(Behind(Mark::Point))),
-            ("21,5", Some(Behind(Mark::Comma))),
-            ("0.123", Some(Behind(Mark::Point))),
-            ("1234.567", Some(Behind(Mark::Point))),
-            ("1.234", Some(Unsure)),
-            ("-1,234", Some(Unsure)),
-            ("1.234.567", Some(Behind(Mark::Comma))),
-            ("1,234.5", Some(Behind(Mark::Point))),
-            ("1.234,5", Some(Behind(Mark::Comma))),
+    fn shape_shows_which_decimal_separator_a_number_needs() {
+        use NumberShape::{Ambiguous, Groups, Integer, Requires, Triple};
+        for (text, expected) in [
+            ("1", Some(Integer)),
+            ("-12e3", Some(Integer)),
+            ("1 234", Some(Integer)),
+            ("21.5", Some(Requires(Point))),
+            ("21,5", Some(Requires(Comma))),
+            ("0.123", Some(Requires(Point))),
+            ("1234.567", Some(Requires(Point))),
+            ("1.234", Some(Ambiguous(Point))),
+            ("+1,234", Some(Ambiguous(Comma))),
+            ("1.234.567", Some(Requires(Comma))),
+            ("1,234.5", Some(Requires(Point))),
+            ("1.234,5", Some(Requires(Comma))),
+            ("118,118,118", Some(Triple(Point))),
+            ("192.168.100.200", Some(Groups(Some(Comma)))),
             ("10.0.0.1", None),
             ("1.2.3", None),
             ("12%", None),
@@ -153,40 +228,36 @@ mod tests {
             ("-", None),
             ("1-2", None),
         ] {
-            assert_eq!(decimals(text), wanted, "{text}");
+            assert_eq!(NumberShape::detect(text), expected, "{text}");
         }
     }
 
     #[test]
-    fn numbers_are_read_as_they_are_written() {
-        for (text, mark, wanted) in [
-            ("1.234,5", Mark::Comma, Some(1234.5)),
-            ("1.234", Mark::Comma, Some(1234.0)),
-            ("1.234", Mark::Point, Some(1.234)),
-            ("\u{2212}1\u{202f}234,5", Mark::Comma, Some(-1234.5)),
-            ("1,5E-3", Mark::Comma, Some(0.0015)),
-            ("1.25", Mark::Comma, None),
-            ("1234.567", Mark::Comma, None),
-            ("1e999", Mark::Point, None),
+    fn thousands_separators_must_stand_between_groups_of_three() {
+        for (text, mark, expected) in [
+            ("1.234,5", Comma, Some(1234.5)),
+            ("1.234", Comma, Some(1234.0)),
+            ("1.234", Point, Some(1.234)),
+            ("\u{2212}1\u{202f}234,5", Comma, Some(-1234.5)),
+            ("1,5E-3", Comma, Some(0.0015)),
+            ("1.25", Comma, None),
+            ("0.123", Comma, None),
+            ("1234.567", Comma, None),
+            ("1e999", Point, None),
         ] {
-            assert_eq!(parse(text, mark), wanted, "{text}");
+            assert_eq!(parse_float(text, mark), expected, "{text}");
         }
-        assert_eq!(integer("1.234", Mark::Comma), Some(1234));
-        assert!(loses_digits("007") && loses_digits("9007199254740993"));
-        assert!(!loses_digits("0") && !loses_digits("70") && !loses_digits("0.5"));
+        assert_eq!(parse_integer("1.234,00", Comma), Some(1234));
+        assert_eq!(parse_integer("1,5", Comma), None);
     }
 
     proptest! {
         #[test]
-        fn what_is_written_is_read(value in -1e12..1e12_f64) {
-            let text = value.to_string();
-            prop_assert_eq!(parse(&text, Mark::Point), Some(value));
-            prop_assert_eq!(parse(&text.replace('.', ","), Mark::Comma), Some(value));
-        }
-
-        #[test]
-        fn no_text_panics(text in "[-+0-9.,eE ']{0,12}") {
-            let _seen = decimals(&text);
+        fn shape_agrees_with_the_parser(text in "[-+0-9.,eE ']{0,12}|[0-9]{1,4}([., ][0-9]{3}){0,4}") {
+            for mark in [Point, Comma] {
+                let is_allowed = NumberShape::detect(&text).is_some_and(|shape| shape.allows(mark));
+                prop_assert_eq!(is_allowed, parse_float(&text, mark).is_some());
+            }
         }
     }
 }

@@ -1,102 +1,209 @@
-//! The second pass over a file: converts rows to line protocol.
+//! The last pass over a file: converts rows to line protocol.
 
-use std::io::Read;
+use std::io::BufRead;
 
 use points::line_protocol::{FieldValue, write_line};
-use points::{FieldType, TagSet};
 
-use super::error::RowError;
-use super::fields::{is_nan, value_of};
-use super::rows::{Rows, is_missing};
-use super::section::Parts;
-use super::{CsvError, Plan};
+use super::error::excerpt;
+use super::fields::FieldCache;
+use super::row::RowBuffer;
+use super::rows::{RowKind, RowReader};
+use super::time::{Instant, Occurrence, TimeError};
+use super::value::Syntax;
+use super::{CsvError, Plan, RowError};
 
 /// The line number of a row, and the error if the row is not a point.
-pub type Row = (u64, Result<(), RowError>);
+pub type ConvertedRow = (u64, Result<(), RowError>);
+
+/// What has become of the rows that were read so far.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct RowCounts {
+    /// All rows of data.
+    pub rows: u64,
+    /// The rows that became a line of line protocol.
+    pub converted_rows: u64,
+    /// The rows with a valid time but no values.
+    pub empty_rows: u64,
+    /// The values in converted rows.
+    pub values: u64,
+    /// The cells of fields with NaN or a marker of a missing value.
+    pub missing_values: u64,
+    pub has_unsigned_values: bool,
+}
 
 /// The points of a file.
 pub struct Points<'a, R> {
-    plan: &'a Plan,
-    rows: Rows<'a, R>,
-    /// The tags of the previous row.
-    tags: TagSet,
+    reader: RowReader<'a, R>,
+    converter: Converter<'a>,
+    /// The number of rows that the survey has seen and this pass has not.
+    remaining_rows: u64,
+    counts: RowCounts,
 }
 
-impl<'a, R: Read> Points<'a, R> {
+impl<'a, R: BufRead> Points<'a, R> {
     pub(super) fn new(plan: &'a Plan, source: R) -> Result<Self, CsvError> {
         Ok(Self {
-            plan,
-            rows: Rows::new(source, plan.dialect, plan.header.as_ref(), &plan.options)?,
-            tags: TagSet::default(),
+            reader: plan.reader(source)?,
+            converter: plan.converter(),
+            remaining_rows: plan.survey.rows,
+            counts: RowCounts::default(),
         })
     }
 
     /// Appends the next point as a line. An invalid row appends nothing. `None` at the end of the file.
     ///
     /// # Errors
-    /// When the file cannot be read any further.
-    pub fn next(&mut self, out: &mut Vec<u8>) -> Result<Option<Row>, CsvError> {
-        let (plan, options) = (self.plan, &self.plan.options);
-        while let Some(line) = self.rows.next()? {
-            let (section, record) = (&self.rows.section, &self.rows.record);
-            let extra = record.iter().skip(section.header.len());
-            if extra.clone().any(|cell| !cell.trim().is_empty()) {
-                let (cells, columns) = (record.len(), section.header.len());
-                return Ok(Some((line, Err(RowError::Cells { cells, columns }))));
+    /// When the file cannot be read any further, or has changed since the survey.
+    pub fn next(&mut self, out: &mut Vec<u8>) -> Result<Option<ConvertedRow>, CsvError> {
+        while let Some(kind) = self.reader.next()? {
+            self.remaining_rows = self
+                .remaining_rows
+                .checked_sub(1)
+                .ok_or(CsvError::Changed)?;
+            let row = &self.reader.row;
+            let time = match kind {
+                RowKind::Data => self.converter.time(row),
+                RowKind::Units if self.converter.plan.survey.skips_units => continue,
+                RowKind::Units => Err(RowError::NoTime),
+                RowKind::Invalid(error) => Err(error),
+            };
+            self.counts.rows += 1;
+            let values = match time.and_then(|time| self.converter.write(row, time, out)) {
+                Ok(values) => values,
+                Err(error) => return Ok(Some((row.record.line, Err(error)))),
+            };
+            self.counts.missing_values += values.missing;
+            if values.stored.is_empty() {
+                self.counts.empty_rows += 1;
+                continue;
             }
-            let parts = section.parts(record, |text| is_missing(plan.dialect, options, text));
-            match plan.write(&parts, &mut self.tags, out) {
-                Ok(false) => {}
-                Ok(true) => return Ok(Some((line, Ok(())))),
-                Err(reason) => return Ok(Some((line, Err(reason)))),
-            }
+            self.counts.converted_rows += 1;
+            self.counts.values += values.stored.len() as u64;
+            self.counts.has_unsigned_values |= values
+                .stored
+                .iter()
+                .any(|(_, value)| matches!(value, FieldValue::Unsigned(_)));
+            return Ok(Some((row.record.line, Ok(()))));
         }
-        Ok(None)
+        if self.remaining_rows > 0 {
+            Err(CsvError::Changed)
+        } else {
+            Ok(None)
+        }
+    }
+
+    #[must_use]
+    pub fn counts(&self) -> RowCounts {
+        self.counts
     }
 }
 
+/// The values of a row.
+pub(super) struct RowValues<'a> {
+    pub(super) stored: Vec<(&'a str, FieldValue<'a>)>,
+    missing: u64,
+}
+
+/// Converts rows as a plan says.
+pub(super) struct Converter<'a> {
+    plan: &'a Plan,
+    cache: FieldCache,
+}
+
 impl Plan {
-    /// Appends the line of a row. Returns false if the row has no values.
-    fn write(
-        &self,
-        parts: &Parts<'_>,
-        tags: &mut TagSet,
-        out: &mut Vec<u8>,
-    ) -> Result<bool, RowError> {
-        if parts.fields.is_empty() {
-            return Ok(false);
+    pub(super) fn converter(&self) -> Converter<'_> {
+        Converter {
+            plan: self,
+            cache: FieldCache::default(),
         }
-        let time = self.clock.read(&parts.time, self.zone)?;
-        let mut fields = Vec::with_capacity(parts.fields.len());
-        for (name, text, kind) in &parts.fields {
-            let known = || self.types.get(parts.measurement, name).copied();
-            let kind = kind.or_else(known).unwrap_or(FieldType::String);
-            if is_nan(text) && matches!(kind, FieldType::Float | FieldType::Integer) {
+    }
+}
+
+impl Converter<'_> {
+    /// The time of a row in nanoseconds since 1970.
+    pub(super) fn time(&self, row: &RowBuffer<'_>) -> Result<i64, RowError> {
+        let survey = &self.plan.survey;
+        let unreadable = || RowError::Time(excerpt(row.time()));
+        match survey.times.parse(row) {
+            Ok(Instant::Exact(time)) => Ok(time),
+            Ok(Instant::Repeated {
+                earlier,
+                later,
+                day,
+            }) => {
+                let by_order =
+                    survey
+                        .timeline
+                        .repeated_hours
+                        .occurrence(row.sequence(), day, row.record.line);
+                match by_order
+                    .or(self.plan.options.ambiguous_time)
+                    .ok_or_else(unreadable)?
+                {
+                    Occurrence::Earlier => Ok(earlier),
+                    Occurrence::Later => Ok(later),
+                }
+            }
+            Err(TimeError::Nonexistent) => Err(RowError::NonexistentTime(excerpt(row.time()))),
+            Err(TimeError::Unreadable | TimeError::Abbreviation) => Err(unreadable()),
+        }
+    }
+
+    /// Appends the line of a row, unless it has no values, and returns its values.
+    pub(super) fn write<'r>(
+        &mut self,
+        row: &'r RowBuffer<'_>,
+        time: i64,
+        out: &mut Vec<u8>,
+    ) -> Result<RowValues<'r>, RowError> {
+        let (fields, series) = (&self.plan.survey.fields, &row.series);
+        let mut values = RowValues {
+            stored: Vec::with_capacity(row.table.fields.len()),
+            missing: 0,
+        };
+        for cell in row.field_cells() {
+            if row.is_missing(cell.text) {
+                values.missing += 1;
                 continue;
             }
-            let value: FieldValue<'_> =
-                value_of(text, kind, self.mark).ok_or_else(|| RowError::Value {
-                    column: (*name).to_string(),
-                    value: text.chars().take(60).collect(),
-                    kind,
-                })?;
-            fields.push((*name, value));
+            if cell.name.is_empty() {
+                return Err(RowError::NoFieldName);
+            }
+            let field = fields
+                .find(&mut self.cache, cell.index, &series.measurement, cell.name)
+                .map(|index| &fields.all[index]);
+            let is_given = field.is_some_and(|field| field.is_type_given);
+            let syntax = match &cell.column.syntax {
+                Syntax::LineProtocol if is_given => &Syntax::Inferred,
+                syntax => syntax,
+            };
+            // The type inferred in one table does not override the annotation of another.
+            let field_type = field
+                .and_then(|field| field.field_type)
+                .filter(|_| is_given || syntax.is_inferred(cell.text));
+            match syntax.parse(cell.text, field_type, self.plan.notation) {
+                Ok(Some(value)) => values.stored.push((cell.name, value)),
+                Ok(None) => values.missing += 1,
+                Err(expected) => {
+                    let (column, value) = (cell.name.to_string(), excerpt(cell.text));
+                    return Err(RowError::Value {
+                        column,
+                        value,
+                        expected,
+                    });
+                }
+            }
         }
-        if fields.is_empty() {
-            return Ok(false);
+        if !values.stored.is_empty() {
+            write_line(
+                out,
+                &series.measurement,
+                &series.tags,
+                values.stored.iter().copied(),
+                Some(time),
+            )?;
+            out.push(b'\n');
         }
-        let own = tags
-            .0
-            .iter()
-            .map(|(key, value)| (key.as_str(), value.as_str()));
-        if !own.eq(parts.tags.iter().copied()) {
-            let own = parts.tags.iter();
-            tags.0 = own
-                .map(|(key, value)| ((*key).to_string(), (*value).to_string()))
-                .collect();
-        }
-        write_line(out, parts.measurement, tags, fields, Some(time))?;
-        out.push(b'\n');
-        Ok(true)
+        Ok(values)
     }
 }

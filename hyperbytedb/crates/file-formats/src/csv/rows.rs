@@ -1,182 +1,343 @@
-//! Reads the rows of a file together with the header that applies to them.
+//! Reads the rows of a file, and follows the headers and annotations between them.
 
-use std::io::{self, Read};
+use std::io::BufRead;
 
-use csv::{ByteRecord, ErrorKind, Reader, ReaderBuilder, StringRecord, Terminator};
-use encoding_rs::WINDOWS_1252;
-
-use super::header::Header;
-use super::section::{Annotations, Section, tags_of};
+use super::annotations::{Annotations, Scope, is_annotation};
+use super::error::RowError;
+use super::header::{Layout, UNIT_ROWS_MAX, resembles_time};
+use super::number::NumberShape;
+use super::record::{Record, RecordReader};
+use super::row::RowBuffer;
+use super::series::parse_series;
+use super::table::{Role, Table, find_column, is_time_name, plain_columns};
+use super::time::Zone;
 use super::{CsvError, CsvOptions, Dialect};
 
-/// The maximum size of a row. Without a limit, an unclosed quotation mark would load the rest of the file into memory.
-const ROW_BYTES_MAX: u64 = 16 << 20;
-const BUFFER_BYTES: usize = 256 << 10;
+/// The number of notes to keep.
+const NOTES_MAX: usize = 20;
 
-/// Fails after this many bytes unless a row has ended.
-struct Bounded<R> {
-    source: R,
-    left: u64,
+/// A row that is neither a header nor an annotation.
+#[derive(Debug)]
+pub(super) enum RowKind {
+    Data,
+    /// Text without a time directly below the header.
+    Units,
+    Invalid(RowError),
 }
 
-impl<R: Read> Read for Bounded<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = self.source.read(buffer)?;
-        self.left = self.left.checked_sub(read as u64).ok_or_else(|| {
-            io::Error::other(
-                "a row has more than 16 MiB: a quotation mark is opened before and not closed",
-            )
-        })?;
-        Ok(read)
+/// What the user should know about how a file is read.
+#[derive(Debug, Default)]
+pub(super) struct Notes(pub(super) Vec<String>);
+
+impl Notes {
+    pub(super) fn add(&mut self, note: String) {
+        if self.0.len() < NOTES_MAX && !self.0.contains(&note) {
+            self.0.push(note);
+        }
     }
 }
 
-/// Reads the rows of points. The headers and annotations between them describe their columns.
-pub(super) struct Rows<'a, R> {
-    reader: Reader<Bounded<R>>,
+/// What has been read of the current table.
+#[derive(Default)]
+struct TableState {
+    header: Vec<String>,
+    unit_rows: Vec<Vec<String>>,
+    /// The columns whose note is due when they first have a value.
+    pending_notes: Vec<usize>,
+    has_data: bool,
+    has_short_rows: bool,
+    /// A row of names without a time. It is the header of an unknown table if data follows.
+    possible_header: Option<u64>,
+}
+
+pub(super) struct RowReader<'a, R> {
+    records: RecordReader<R>,
     dialect: Dialect,
     options: &'a CsvOptions,
-    /// Data rows follow this line.
-    from: u64,
+    zone_option: Option<Zone>,
     annotations: Annotations,
-    /// True if an annotation shows that the next row is a header.
-    is_header_next: bool,
-    /// The measurement and tags of the section below the next header.
-    series: Option<(String, Vec<(String, String)>)>,
-    pub(super) section: Section,
-    pub(super) record: StringRecord,
+    expects_header: bool,
+    state: TableState,
+    /// The current row.
+    pub(super) row: RowBuffer<'a>,
+    pub(super) notes: Notes,
+    /// False if some table does not say which of its columns are tags.
+    pub(super) knows_tags: bool,
+    /// The columns in the options that no table has had so far, each with its option.
+    pub(super) unmatched_names: Vec<(&'static str, &'a str)>,
 }
 
-impl<'a, R: Read> Rows<'a, R> {
+impl<'a, R: BufRead> RowReader<'a, R> {
     pub(super) fn new(
         source: R,
-        dialect: Dialect,
-        header: Option<&Header>,
+        layout: Layout,
         options: &'a CsvOptions,
+        zone_option: Option<Zone>,
     ) -> Result<Self, CsvError> {
-        let delimiter = header.map_or(options.delimiter.unwrap_or(b','), |header| header.delimiter);
-        let reader = ReaderBuilder::new()
-            .has_headers(false)
-            .flexible(true)
-            .delimiter(delimiter)
-            .terminator(Terminator::Any(b'\n'))
-            .buffer_capacity(BUFFER_BYTES)
-            .from_reader(Bounded {
-                source,
-                left: ROW_BYTES_MAX,
-            });
-        let section = match header {
-            Some(header) => Section::new(
-                header.names.clone(),
-                dialect,
-                Annotations::default(),
-                options,
-            )?,
-            None => Section::default(),
-        };
-        Ok(Self {
-            reader,
-            dialect,
+        let mut records = RecordReader::new(source, layout.delimiter, layout.dialect);
+        records.skip_lines(layout.skipped_lines)?;
+        let tags = options
+            .tags
+            .iter()
+            .flatten()
+            .map(|name| ("tags", name.as_str()));
+        let types = options
+            .types
+            .iter()
+            .map(|(name, _)| ("types", name.as_str()));
+        let mut reader = Self {
+            records,
+            dialect: layout.dialect,
             options,
-            from: header.map_or(options.skip_rows, |header| header.line),
+            zone_option,
             annotations: Annotations::default(),
-            is_header_next: false,
-            series: None,
-            section,
-            record: StringRecord::new(),
-        })
+            expects_header: true,
+            state: TableState::default(),
+            row: RowBuffer::new(layout.dialect, options),
+            notes: Notes::default(),
+            knows_tags: true,
+            unmatched_names: tags.chain(types).collect(),
+        };
+        if !options.columns.is_empty() {
+            reader.start_table(
+                options
+                    .columns
+                    .iter()
+                    .map(|name| name.trim().to_string())
+                    .collect(),
+            )?;
+        }
+        Ok(reader)
     }
 
-    /// Reads the next data row and returns its line number; `None` at the end of the file.
-    pub(super) fn next(&mut self) -> Result<Option<u64>, CsvError> {
-        while let Some(line) = self.read()? {
-            if line <= self.from || self.record.iter().all(|cell| cell.trim().is_empty()) {
-                continue;
-            }
-            if !self.is_about_columns()? {
-                return Ok(Some(line));
+    /// Reads the next row into `self.row`; `None` at the end of the file.
+    pub(super) fn next(&mut self) -> Result<Option<RowKind>, CsvError> {
+        while self.records.read(&mut self.row.record)? {
+            if self.row.record.width() > 0 && !self.read_comment()? && !self.read_header()? {
+                return self.classify().map(Some);
             }
         }
         Ok(None)
     }
 
-    fn read(&mut self) -> Result<Option<u64>, CsvError> {
-        let mut bytes: ByteRecord = std::mem::take(&mut self.record).into_byte_record();
-        self.reader.get_mut().left = ROW_BYTES_MAX;
-        let read = self.reader.read_byte_record(&mut bytes);
-        let is_read = read.map_err(|error| match error.into_kind() {
-            ErrorKind::Io(error) => CsvError::Read(error),
-            other => CsvError::Read(io::Error::other(format!("{other:?}"))),
-        })?;
-        let line = bytes.position().map_or(0, csv::Position::line);
-        self.record = StringRecord::from_byte_record(bytes).map_err(|error| {
-            let bytes = error.into_byte_record();
-            let mut cells = bytes.iter();
-            let cell = cells.find(|cell| str::from_utf8(cell).is_err());
-            let (preview, ..) = WINDOWS_1252.decode(cell.unwrap_or_default());
-            CsvError::NotUtf8 {
-                line,
-                preview: preview.chars().take(60).collect(),
+    /// Processes the record if it is a comment or an annotation.
+    fn read_comment(&mut self) -> Result<bool, CsvError> {
+        let record = &self.row.record;
+        let first = record.cell(0);
+        let comment = first.strip_prefix("# ").filter(|_| !record.is_quoted(0));
+        match (self.dialect, comment) {
+            (Dialect::Query, Some(series)) => {
+                self.row.table_series = Some(parse_series(series));
+                self.expects_header = true;
             }
-        })?;
-        Ok(is_read.then_some(line))
-    }
-
-    /// Processes the row if it is a header or an annotation.
-    fn is_about_columns(&mut self) -> Result<bool, CsvError> {
-        let first = self.record.get(0).unwrap_or_default();
-        match self.dialect {
-            // Concatenated files repeat the header.
-            Dialect::Table => {
-                let cells = self.record.iter().map(str::trim);
-                return Ok(cells.eq(self.section.header.iter().map(String::as_str)));
+            (Dialect::Annotated, Some(_)) => {}
+            (Dialect::Annotated, None) if first == "#" && record.width() == 1 => {}
+            (Dialect::Annotated, None)
+                if is_annotation(first) || first.starts_with('#') && !record.is_quoted(0) =>
+            {
+                self.read_annotation()?;
             }
-            Dialect::Annotated if first.starts_with('#') => {
-                self.annotations.take(&self.record);
-                self.is_header_next = true;
-                return Ok(true);
-            }
-            Dialect::Annotated => self.is_header_next |= self.section.header.is_empty(),
-            Dialect::Shell => {
-                let at = usize::from(self.record.get(1) == Some("tags")) + 1;
-                let is_time = self
-                    .record
-                    .get(at)
-                    .is_some_and(|cell| cell.trim() == "time");
-                self.is_header_next = first == "name" && is_time;
-            }
-            Dialect::Query if first.starts_with("# ") => {
-                let cells: Vec<&str> = self.record.iter().skip(1).map(str::trim_end).collect();
-                let tags = cells.join(",");
-                let tags = tags_of(&tags).map(|(key, value)| (key.to_string(), value.to_string()));
-                self.series = Some((first[2..].to_string(), tags.collect()));
-                self.is_header_next = true;
-                return Ok(true);
-            }
-            Dialect::Query => {}
-        }
-        if !self.is_header_next {
-            return Ok(false);
-        }
-        self.is_header_next = false;
-        let header = self
-            .record
-            .iter()
-            .map(|cell| cell.trim().to_string())
-            .collect();
-        let annotations = std::mem::take(&mut self.annotations);
-        self.section = Section::new(header, self.dialect, annotations, self.options)?;
-        if let Some((measurement, tags)) = self.series.take() {
-            self.section.measurement = Some(measurement);
-            self.section.knows_tags |= !tags.is_empty();
-            self.section.tags = tags;
+            _ => return Ok(false),
         }
         Ok(true)
     }
-}
 
-/// Returns true if a text marks a missing value.
-pub(super) fn is_missing(dialect: Dialect, options: &CsvOptions, text: &str) -> bool {
-    let is_null = dialect == Dialect::Query && text == "-";
-    is_null || options.missing.iter().any(|own| own == text)
+    fn read_annotation(&mut self) -> Result<(), CsvError> {
+        let line = self.row.record.line;
+        let scope = self
+            .annotations
+            .read(&self.row.record, self.expects_header, self.zone_option);
+        match scope.map_err(|reason| CsvError::Annotation { line, reason })? {
+            Scope::NewTable => self.expects_header = true,
+            Scope::FollowingRows if self.expects_header => {}
+            Scope::FollowingRows => self.start_table(self.state.header.clone())?,
+        }
+        Ok(())
+    }
+
+    /// Processes the record if it is a header, or repeats the header or its units, as in concatenated files.
+    fn read_header(&mut self) -> Result<bool, CsvError> {
+        let record = &self.row.record;
+        let time = self
+            .row
+            .table
+            .time
+            .first()
+            .filter(|index| **index < self.row.table.width);
+        if !self.expects_header && time.is_some_and(|index| resembles_time(record.cell(*index))) {
+            return Ok(false);
+        }
+        let cells = || record.cells().take(record.width()).map(str::trim);
+        if !self.expects_header {
+            let repeats = |names: &Vec<String>| {
+                let width = names
+                    .iter()
+                    .rposition(|name| !name.is_empty())
+                    .map_or(0, |last| last + 1);
+                cells().eq(names[..width].iter().map(|name| name.trim()))
+            };
+            if repeats(&self.state.header) || self.state.unit_rows.iter().any(repeats) {
+                return Ok(true);
+            }
+            if time.is_none() || !self.names_time(record) {
+                return Ok(false);
+            }
+            self.annotations.forget_columns();
+            if self.dialect == Dialect::Plain {
+                self.notes.add(format!(
+                    "line {} is a new header, which applies to the rows below it",
+                    record.line
+                ));
+            }
+        }
+        // The format in `v|double:,. ` may end with a space.
+        let name = |cell: &str| {
+            if cell.contains('|') {
+                cell.to_string()
+            } else {
+                cell.trim().to_string()
+            }
+        };
+        self.start_table(record.cells().take(record.width()).map(name).collect())?;
+        Ok(true)
+    }
+
+    /// Returns true if a row has the name of a time column, as a header must.
+    fn names_time(&self, record: &Record) -> bool {
+        let Some(time) = self
+            .row
+            .table
+            .time
+            .first()
+            .filter(|_| self.options.columns.is_empty())
+        else {
+            return false;
+        };
+        let current = self.row.table.columns[*time].name.to_lowercase();
+        let mut names = record
+            .cells()
+            .filter_map(|cell| cell.split('|').next())
+            .map(str::trim);
+        names.any(|name| {
+            name.to_lowercase() == current || self.options.time.is_empty() && is_time_name(name)
+        })
+    }
+
+    fn start_table(&mut self, header: Vec<String>) -> Result<(), CsvError> {
+        let line = self.row.record.line;
+        let columns = match self.dialect {
+            Dialect::Annotated => self
+                .annotations
+                .columns(&header)
+                .map_err(|reason| CsvError::Annotation { line, reason })?,
+            dialect => plain_columns(&header, dialect, self.options),
+        };
+        let table = Table::new(columns, header.len(), self.options)?;
+        if !self.unmatched_names.is_empty() {
+            let names = table.names();
+            self.unmatched_names
+                .retain(|(_, name)| find_column(&names, name).is_none());
+        }
+        self.knows_tags &= self.options.tags.is_some()
+            || match self.dialect {
+                Dialect::Plain => false,
+                Dialect::Annotated => self.annotations.declare_tags(&header),
+                Dialect::InfluxV1 => table
+                    .columns
+                    .iter()
+                    .any(|column| column.role == Role::TagSet),
+                Dialect::Query => self
+                    .row
+                    .table_series
+                    .as_ref()
+                    .is_some_and(|(_, tags)| !tags.is_empty()),
+            };
+        let noted = (0..table.columns.len()).filter(|index| table.columns[*index].note.is_some());
+        self.state = TableState {
+            header,
+            pending_notes: noted.collect(),
+            ..TableState::default()
+        };
+        self.expects_header = false;
+        self.row.zone = self
+            .annotations
+            .zone
+            .or(self.zone_option)
+            .unwrap_or(Zone::UTC);
+        self.row.set_table(table)
+    }
+
+    fn classify(&mut self) -> Result<RowKind, CsvError> {
+        let record = &self.row.record;
+        let (line, cells, columns) = (record.line, record.width(), self.row.table.width);
+        let is_short = record.len() < columns;
+        let broken = if record.has_stray_quote {
+            Some(RowError::StrayQuote)
+        } else if cells > columns {
+            Some(RowError::TooManyCells { cells, columns })
+        } else if is_short
+            && !record.is_terminated
+            && self.state.has_data
+            && !self.state.has_short_rows
+        {
+            Some(RowError::Truncated)
+        } else {
+            None
+        };
+        let prepared = self.row.prepare()?;
+        if !self.row.time().bytes().any(|byte| byte.is_ascii_digit()) {
+            if self.read_names(cells) {
+                return Ok(RowKind::Units);
+            }
+        } else if let Some(line) = self.state.possible_header {
+            let time = self.row.table.time_name();
+            return Err(CsvError::UnknownHeader { line, time });
+        }
+        if let Some(error) = broken.or(prepared.err()) {
+            return Ok(RowKind::Invalid(error));
+        }
+        self.state.has_data = true;
+        self.annotations.mark_used();
+        if is_short
+            && resembles_time(self.row.time())
+            && !std::mem::replace(&mut self.state.has_short_rows, true)
+        {
+            self.notes.add(format!("line {line} has fewer cells than the header; in such rows the last columns are taken as empty"));
+        }
+        self.add_column_notes();
+        Ok(RowKind::Data)
+    }
+
+    /// Examines a row without a time, of which `width` cells are from the file. Returns true if it holds units.
+    fn read_names(&mut self, width: usize) -> bool {
+        let record = &self.row.record;
+        let cells = || record.cells().take(width).map(str::trim);
+        if cells().any(|cell| {
+            NumberShape::detect(cell).is_some() || resembles_time(cell) && cell.contains(':')
+        }) {
+            return false;
+        }
+        let state = &mut self.state;
+        if self.dialect == Dialect::Plain
+            && !state.has_data
+            && state.unit_rows.len() < UNIT_ROWS_MAX
+        {
+            state.unit_rows.push(cells().map(str::to_string).collect());
+            return true;
+        }
+        let names = cells().filter(|cell| !cell.is_empty() && !self.row.is_missing(cell));
+        if names.count() > 1 && !self.row.time().is_empty() {
+            state.possible_header.get_or_insert(record.line);
+        }
+        false
+    }
+
+    fn add_column_notes(&mut self) {
+        let row = &self.row;
+        self.state.pending_notes.retain(|index| {
+            let note = row.table.columns[*index].note.as_ref();
+            let due = note.filter(|_| !row.record.cell(*index).is_empty());
+            due.map(|note| self.notes.add(note.clone())).is_none()
+        });
+    }
 }

@@ -1,0 +1,124 @@
+//! Accounts for the rows and values of a CSV file after an import.
+
+use std::fmt;
+
+use file_formats::csv::{Overwrites, RowCounts};
+use points::{DecodeOptions, decode};
+use serde::Serialize;
+
+use super::super::output::count;
+
+/// What the conversion of a file has counted.
+pub struct CsvCounts {
+    pub rows: RowCounts,
+    pub overwrites: Overwrites,
+}
+
+/// The lines that were sent and that the node rejected.
+#[derive(Debug, Default)]
+pub struct NodeRejections {
+    lines: u64,
+    values: u64,
+    /// True if the values of some rejected lines are not counted.
+    pub is_incomplete: bool,
+}
+
+impl NodeRejections {
+    /// Records that the node rejected this many lines of a request.
+    pub fn add(&mut self, rejected: u64, request: &[u8]) {
+        self.lines += rejected;
+        let decoded = decode(request, &DecodeOptions::default());
+        if decoded.points as u64 != rejected || decoded.failed_lines > 0 {
+            self.is_incomplete = true;
+            return;
+        }
+        for table in &decoded.batch.tables {
+            let present = |row: usize| {
+                table
+                    .fields
+                    .iter()
+                    .filter(|field| field.is_present(row))
+                    .count() as u64
+            };
+            self.values += (0..table.rows()).map(present).sum::<u64>();
+        }
+    }
+}
+
+/// The outcome of a CSV import.
+#[derive(Debug, Serialize)]
+pub struct CsvSummary {
+    rows: u64,
+    points: u64,
+    values: u64,
+    /// The rows that replaced a value of an earlier row.
+    replaced: u64,
+    /// How many of them had a different value.
+    conflicts: u64,
+    empty_rows: u64,
+    missing_values: u64,
+    /// False if `points` and `values` are upper bounds.
+    exact: bool,
+    #[serde(skip)]
+    has_rejected_unsigned: bool,
+}
+
+impl CsvSummary {
+    pub fn new(counts: &CsvCounts, rejections: &NodeRejections) -> Self {
+        let CsvCounts { rows, overwrites } = counts;
+        // If rows share points and the node rejects some rows, it is unknown which points remain.
+        let overlaps = overwrites.merged_rows > 0 && rejections.lines > 0;
+        let is_all_rejected = rejections.lines == rows.converted_rows;
+        Self {
+            rows: rows.rows,
+            points: rows
+                .converted_rows
+                .saturating_sub(overwrites.merged_rows.max(rejections.lines)),
+            values: rows
+                .values
+                .saturating_sub(overwrites.replaced_values.max(rejections.values)),
+            replaced: overwrites.replacing_rows,
+            conflicts: overwrites
+                .conflicts
+                .as_ref()
+                .map_or(0, |conflicts| conflicts.rows),
+            empty_rows: rows.empty_rows,
+            missing_values: rows.missing_values,
+            exact: !rejections.is_incomplete && (!overlaps || is_all_rejected),
+            has_rejected_unsigned: rows.has_unsigned_values && rejections.lines > 0,
+        }
+    }
+
+    /// Advice on rejected lines that the node's reason does not give.
+    pub fn advice(&self) -> Option<&'static str> {
+        self.has_rejected_unsigned.then_some(
+            "the file has unsigned integers, which a node calls \"invalid number\" unless write.unsigned_integers is set; \
+             --types COLUMN=integer stores them as integers",
+        )
+    }
+}
+
+impl fmt::Display for CsvSummary {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let bound = if self.exact { "" } else { "at most " };
+        write!(
+            f,
+            "{} read, {bound}{} stored, {bound}{} stored, {} replaced",
+            count(self.rows, "row"),
+            count(self.points, "point"),
+            count(self.values, "value"),
+            count(self.replaced, "point"),
+        )?;
+        if self.empty_rows > 0 {
+            write!(f, ", {} without values", count(self.empty_rows, "row"))?;
+        }
+        if self.missing_values > 0 {
+            write!(
+                f,
+                ", {} marked as missing",
+                count(self.missing_values, "cell")
+            )?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,226 @@
+//! Counts the rows that replace values of earlier rows, exactly and in bounded memory.
+//!
+//! The survey keeps the time range of each series. A row outside that range starts a new point, so sorted files need
+//! nothing more. Any other row is a suspect, and sets a bit in a Bloom filter. If there are suspects, another pass
+//! collects the values of all rows that match the filter, sorts them by series, time and line, and compares neighbours.
+
+use std::collections::HashMap;
+use std::fmt;
+use std::ops::RangeInclusive;
+
+use chrono::{Datelike, Timelike, Weekday};
+use foldhash::fast::RandomState;
+use points::line_protocol::FieldValue;
+
+use super::CsvError;
+use super::external_sort::{Entry, ExternalSorter};
+use super::series::hash;
+use super::time::{Instant, Zone};
+
+/// Limits the memory for time ranges. All rows of further series are suspects.
+const SERIES_MAX: usize = 1 << 17;
+const FILTER_WORDS: usize = 1 << 18;
+const SORT_ENTRIES: usize = 1 << 17;
+
+/// How the rows of a file overlap.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Overwrites {
+    /// The number of rows with the series and time of an earlier row.
+    pub merged_rows: u64,
+    /// The number of them that have a field of such an earlier row.
+    pub replacing_rows: u64,
+    pub replaced_values: u64,
+    /// The rows that replace a value by a different one, so that the earlier value is lost.
+    pub conflicts: Option<Conflicts>,
+}
+
+/// Rows that replace values of earlier rows by different ones.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Conflicts {
+    pub rows: u64,
+    /// The first such row, and the row that it replaces.
+    lines: (u64, u64),
+    pub(super) cause: ConflictCause,
+}
+
+/// The likely reason for conflicts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ConflictCause {
+    ForgottenTags,
+    NoTimeOfDay,
+    ClockChange,
+}
+
+impl fmt::Display for Conflicts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (line, earlier) = self.lines;
+        match self.rows {
+            1 => write!(f, "1 row has")?,
+            rows => write!(f, "{rows} rows have")?,
+        }
+        write!(
+            f,
+            " the time and tags of an earlier row but different values: line {line} replaces line {earlier}. "
+        )?;
+        f.write_str(match self.cause {
+            ConflictCause::ForgottenTags => "If a column tells them apart, name it with --tags",
+            ConflictCause::NoTimeOfDay => {
+                "All times are at midnight: if another column has the time of day, add it to --time, and if one names the series, to --tags"
+            }
+            ConflictCause::ClockChange => {
+                "This looks like the hour that is repeated when clocks are set back: name the zone of the times with --timezone"
+            }
+        })
+    }
+}
+
+/// The points that more than one row may belong to. There are false positives, but no false negatives.
+#[derive(Default)]
+pub(super) struct Suspects {
+    ranges: HashMap<u64, RangeInclusive<i64>, RandomState>,
+    /// Empty while there is no suspect.
+    filter: Vec<u64>,
+}
+
+impl Suspects {
+    pub(super) fn observe(&mut self, series: u64, instant: Instant) {
+        match instant {
+            Instant::Exact(time) => self.observe_time(series, time),
+            // Which one is meant is only known after the survey.
+            Instant::Repeated { earlier, later, .. } => {
+                self.insert(series, earlier);
+                self.insert(series, later);
+            }
+        }
+    }
+
+    fn observe_time(&mut self, series: u64, time: i64) {
+        let has_room = self.ranges.len() < SERIES_MAX;
+        match self.ranges.get_mut(&series) {
+            Some(range) if !range.contains(&time) => {
+                *range = time.min(*range.start())..=time.max(*range.end())
+            }
+            None if has_room => drop(self.ranges.insert(series, time..=time)),
+            _ => self.insert(series, time),
+        }
+    }
+
+    fn insert(&mut self, series: u64, time: i64) {
+        self.filter.resize(FILTER_WORDS, 0);
+        let (word, bit) = filter_position(series, time);
+        self.filter[word] |= bit;
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.filter.is_empty()
+    }
+
+    pub(super) fn contains(&self, series: u64, time: i64) -> bool {
+        let (word, bit) = filter_position(series, time);
+        self.filter.get(word).is_some_and(|word| word & bit != 0)
+    }
+}
+
+fn filter_position(series: u64, time: i64) -> (usize, u64) {
+    let hash = hash((series, time));
+    ((hash >> 6) as usize % FILTER_WORDS, 1 << (hash % 64))
+}
+
+/// Collects the values of suspect rows.
+pub(super) struct OverwriteCounter(ExternalSorter);
+
+impl OverwriteCounter {
+    pub(super) fn new() -> Self {
+        Self(ExternalSorter::new(SORT_ENTRIES))
+    }
+
+    pub(super) fn push(
+        &mut self,
+        series: u64,
+        time: i64,
+        line: u64,
+        values: &[(&str, FieldValue<'_>)],
+    ) -> Result<(), CsvError> {
+        for (field, value) in values {
+            let value = match *value {
+                FieldValue::Float(value) => hash((0_u8, value.to_bits())),
+                FieldValue::Integer(value) => hash((1_u8, value)),
+                FieldValue::Unsigned(value) => hash((2_u8, value)),
+                FieldValue::Boolean(value) => hash((3_u8, value)),
+                FieldValue::String(value) => hash((4_u8, value)),
+            };
+            let entry = [series, time.cast_unsigned(), line, hash(field), value];
+            self.0.push(entry).map_err(CsvError::TemporaryFile)?;
+        }
+        Ok(())
+    }
+
+    /// Compares the rows. `has_time_of_day` is false if all times of the file are at midnight.
+    pub(super) fn finish(self, zone: Zone, has_time_of_day: bool) -> Result<Overwrites, CsvError> {
+        let mut comparison = Comparison::default();
+        self.0
+            .finish(|entry| comparison.add(entry, zone))
+            .map_err(CsvError::TemporaryFile)?;
+        let cause = if !has_time_of_day {
+            ConflictCause::NoTimeOfDay
+        } else if comparison.has_ordinary_conflict || matches!(zone, Zone::Named(_)) {
+            ConflictCause::ForgottenTags
+        } else {
+            ConflictCause::ClockChange
+        };
+        let rows = comparison.conflicting_rows;
+        Ok(Overwrites {
+            conflicts: comparison
+                .first_conflict
+                .map(|lines| Conflicts { rows, lines, cause }),
+            ..comparison.counts
+        })
+    }
+}
+
+/// Compares values that arrive sorted by series, time and line.
+#[derive(Default)]
+struct Comparison {
+    counts: Overwrites,
+    conflicting_rows: u64,
+    first_conflict: Option<(u64, u64)>,
+    /// True if there is a conflict that no change of clocks explains.
+    has_ordinary_conflict: bool,
+    point: Option<(u64, u64)>,
+    /// The value and the line of each field of the current point.
+    fields: HashMap<u64, (u64, u64), RandomState>,
+    line: u64,
+    last_replacing_line: u64,
+    last_conflicting_line: u64,
+}
+
+impl Comparison {
+    fn add(&mut self, [series, time, line, field, value]: Entry, zone: Zone) {
+        if self.point.replace((series, time)) != Some((series, time)) {
+            self.fields.clear();
+        } else if line != self.line {
+            self.counts.merged_rows += 1;
+        }
+        self.line = line;
+        let Some((earlier_value, earlier_line)) = self.fields.insert(field, (value, line)) else {
+            return;
+        };
+        self.counts.replaced_values += 1;
+        if std::mem::replace(&mut self.last_replacing_line, line) != line {
+            self.counts.replacing_rows += 1;
+        }
+        if value != earlier_value
+            && std::mem::replace(&mut self.last_conflicting_line, line) != line
+        {
+            self.conflicting_rows += 1;
+            let lines = (line, earlier_line);
+            self.first_conflict = Some(self.first_conflict.map_or(lines, |first| first.min(lines)));
+            self.has_ordinary_conflict |= !may_be_clock_change(zone.local(time.cast_signed()));
+        }
+    }
+}
+
+/// Almost all countries set clocks back early on a Sunday in their autumn.
+fn may_be_clock_change(local: chrono::NaiveDateTime) -> bool {
+    local.weekday() == Weekday::Sun && local.hour() <= 3 && matches!(local.month(), 3 | 4 | 9..=11)
+}

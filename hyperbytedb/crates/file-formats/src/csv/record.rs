@@ -1,0 +1,248 @@
+//! Splits text into records and cells.
+//!
+//! The `csv` crate is not used because it repairs broken quoting silently, so that an unclosed quotation mark swallows
+//! the rows after it, and because it does not report which cells were quoted.
+
+use std::io::{BufRead, Read};
+use std::ops::Range;
+
+use encoding_rs::WINDOWS_1252;
+
+use super::{CsvError, Dialect};
+
+/// The maximum size of a record. Without a limit, an unclosed quotation mark would load the rest of the file.
+const RECORD_BYTES_MAX: usize = 16 << 20;
+const BYTE_ORDER_MARK: &str = "\u{feff}";
+
+/// The position of a cell in the text of its record.
+#[derive(Debug, Clone, Default)]
+struct Span {
+    range: Range<usize>,
+    is_quoted: bool,
+}
+
+/// A row of cells, which spans several lines if a quoted cell contains a line break.
+#[derive(Debug, Default)]
+pub(super) struct Record {
+    text: String,
+    spans: Vec<Span>,
+    /// The number of its first line.
+    pub(super) line: u64,
+    /// False if the file ends in the record without a line break.
+    pub(super) is_terminated: bool,
+    /// True if text follows the closing quotation mark of a cell, so that the cell's end is unknown.
+    pub(super) has_stray_quote: bool,
+}
+
+impl Record {
+    pub(super) fn len(&self) -> usize {
+        self.spans.len()
+    }
+
+    /// The cell at `index`; empty if the record is shorter.
+    pub(super) fn cell(&self, index: usize) -> &str {
+        let span = self.spans.get(index);
+        span.map_or("", |span| &self.text[span.range.clone()])
+    }
+
+    pub(super) fn cells(&self) -> impl Iterator<Item = &str> + Clone {
+        self.spans.iter().map(|span| &self.text[span.range.clone()])
+    }
+
+    pub(super) fn is_quoted(&self, index: usize) -> bool {
+        self.spans.get(index).is_some_and(|span| span.is_quoted)
+    }
+
+    /// The number of cells up to the last one that is not blank.
+    pub(super) fn width(&self) -> usize {
+        let last = (0..self.len()).rfind(|index| !self.cell(*index).trim().is_empty());
+        last.map_or(0, |index| index + 1)
+    }
+
+    /// Replaces a cell, and adds empty ones before it if the record is shorter.
+    pub(super) fn set(&mut self, index: usize, value: &str) {
+        if index >= self.spans.len() {
+            self.spans.resize(index + 1, Span::default());
+        }
+        let start = self.text.len();
+        self.text.push_str(value);
+        self.spans[index].range = start..self.text.len();
+    }
+
+    /// The end of the text without its line break.
+    fn content_end(&self) -> usize {
+        self.text.trim_end_matches(['\r', '\n']).len()
+    }
+}
+
+/// Reads the records of a UTF-8 text.
+pub(super) struct RecordReader<R> {
+    source: R,
+    delimiter: u8,
+    dialect: Dialect,
+    /// The number of lines read.
+    line: u64,
+    buffer: Vec<u8>,
+}
+
+impl<R: BufRead> RecordReader<R> {
+    pub(super) fn new(source: R, delimiter: u8, dialect: Dialect) -> Self {
+        Self {
+            source,
+            delimiter,
+            dialect,
+            line: 0,
+            buffer: Vec::new(),
+        }
+    }
+
+    /// Skips lines, whatever their quoting and encoding.
+    pub(super) fn skip_lines(&mut self, count: u64) -> Result<(), CsvError> {
+        while self.line < count && self.source.skip_until(b'\n')? > 0 {
+            self.line += 1;
+        }
+        Ok(())
+    }
+
+    /// Reads the next record. Returns false at the end of the text.
+    pub(super) fn read(&mut self, record: &mut Record) -> Result<bool, CsvError> {
+        record.text.clear();
+        record.spans.clear();
+        record.line = self.line + 1;
+        record.has_stray_quote = false;
+        if !self.append_line(record)? {
+            return Ok(false);
+        }
+        // Concatenated files keep their byte order marks.
+        if record.text.starts_with(BYTE_ORDER_MARK) {
+            record.text.drain(..BYTE_ORDER_MARK.len());
+        }
+        let has_comments = matches!(self.dialect, Dialect::Annotated | Dialect::Query);
+        if has_comments && record.text.starts_with("# ") {
+            record.spans.push(Span {
+                range: 0..record.content_end(),
+                is_quoted: false,
+            });
+        } else {
+            self.split(record)?;
+        }
+        Ok(true)
+    }
+
+    fn split(&mut self, record: &mut Record) -> Result<(), CsvError> {
+        let (mut start, mut end) = (0, record.content_end());
+        let mut has_quotes = false;
+        while start <= end {
+            let first = self.skip_spaces(record, start);
+            if record.text.as_bytes().get(first) == Some(&b'"')
+                && let Some(stop) = self.read_quoted(record, first + 1)?
+            {
+                (start, end, has_quotes) = (stop + 1, record.content_end(), true);
+                continue;
+            }
+            let rest = &record.text.as_bytes()[start..end];
+            let length = rest.iter().position(|byte| *byte == self.delimiter);
+            let stop = length.map_or(end, |length| start + length);
+            record.spans.push(Span {
+                range: self.trim(&record.text, start..stop),
+                is_quoted: false,
+            });
+            start = stop + 1;
+        }
+        for index in (0..record.len()).filter(|_| has_quotes) {
+            if record.is_quoted(index) && record.cell(index).contains('"') {
+                let unescaped = record.cell(index).replace("\"\"", "\"");
+                record.set(index, &unescaped);
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads a quoted cell whose content begins at `start`. Returns the position of the delimiter or line break after
+    /// it, or `None` if other text follows the closing quotation mark.
+    fn read_quoted(
+        &mut self,
+        record: &mut Record,
+        start: usize,
+    ) -> Result<Option<usize>, CsvError> {
+        let (line, mut position) = (self.line, start);
+        loop {
+            let rest = &record.text.as_bytes()[position..];
+            let Some(offset) = rest.iter().position(|byte| *byte == b'"') else {
+                position = record.text.len();
+                if !self.append_line(record)? {
+                    return Err(CsvError::UnclosedQuote { line });
+                }
+                continue;
+            };
+            let quote = position + offset;
+            if record.text.as_bytes().get(quote + 1) == Some(&b'"') {
+                position = quote + 2;
+                continue;
+            }
+            let stop = self.skip_spaces(record, quote + 1);
+            if record.text.as_bytes().get(stop) == Some(&self.delimiter)
+                || stop >= record.content_end()
+            {
+                record.spans.push(Span {
+                    range: start..quote,
+                    is_quoted: true,
+                });
+                return Ok(Some(stop));
+            }
+            if self.line > line {
+                return Err(CsvError::UnclosedQuote { line });
+            }
+            record.has_stray_quote = true;
+            return Ok(None);
+        }
+    }
+
+    fn skip_spaces(&self, record: &Record, start: usize) -> usize {
+        let rest = record.text.as_bytes()[start..].iter();
+        start
+            + rest
+                .take_while(|byte| **byte == b' ' && self.delimiter != b' ')
+                .count()
+    }
+
+    /// Removes the padding of an unquoted cell. InfluxDB quotes a value that starts with a space but not one that ends
+    /// with it, so trailing spaces are data in its dialects.
+    fn trim(&self, text: &str, range: Range<usize>) -> Range<usize> {
+        let cell = &text[range.clone()];
+        let is_visible = |byte: Option<&u8>| byte.is_none_or(u8::is_ascii_graphic);
+        if is_visible(cell.as_bytes().first()) && is_visible(cell.as_bytes().last()) {
+            return range;
+        }
+        let start = range.end - cell.trim_start().len();
+        match self.dialect {
+            Dialect::Plain => start..start + cell.trim().len(),
+            Dialect::Annotated | Dialect::InfluxV1 => start..range.end,
+            Dialect::Query => range,
+        }
+    }
+
+    fn append_line(&mut self, record: &mut Record) -> Result<bool, CsvError> {
+        self.buffer.clear();
+        let room = RECORD_BYTES_MAX.saturating_sub(record.text.len());
+        let mut source = self.source.by_ref().take(room as u64 + 1);
+        if source.read_until(b'\n', &mut self.buffer)? > room {
+            return Err(CsvError::RowTooLong { line: record.line });
+        }
+        if self.buffer.is_empty() {
+            return Ok(false);
+        }
+        self.line += 1;
+        let text = str::from_utf8(&self.buffer).map_err(|error| {
+            let start = error.valid_up_to().saturating_sub(20);
+            let (preview, ..) = WINDOWS_1252.decode(&self.buffer[start..]);
+            CsvError::NotUtf8 {
+                line: self.line,
+                preview: preview.trim_end().chars().take(60).collect(),
+            }
+        })?;
+        record.text.push_str(text);
+        record.is_terminated = text.ends_with('\n');
+        Ok(true)
+    }
+}

@@ -1,0 +1,369 @@
+//! Assigns a role to each column below a header.
+
+use std::collections::{HashMap, HashSet};
+
+use points::FieldType;
+
+use super::time::TimeFormat;
+use super::value::Syntax;
+use super::{CsvError, CsvOptions, Dialect};
+
+const TIME_NAMES: [&str; 6] = [
+    "time",
+    "timestamp",
+    "datetime",
+    "date",
+    "date_time",
+    "_time",
+];
+
+/// The part of a point that a column holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    Skipped,
+    Measurement,
+    Tag,
+    /// All tags of a series, as `a=b,c=d`.
+    TagSet,
+    /// The time, or a part of it.
+    Time,
+    Field,
+    /// The name of the field whose value is in the `FieldValue` column.
+    FieldName,
+    FieldValue,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Column {
+    pub(super) name: String,
+    pub(super) role: Role,
+    pub(super) syntax: Syntax,
+    /// The type from the options.
+    pub(super) field_type: Option<FieldType>,
+    pub(super) time_format: Option<TimeFormat>,
+    /// The value of empty cells.
+    pub(super) default: String,
+    /// Computes the value from other columns, as in `${date} ${time}`.
+    pub(super) template: Option<String>,
+    /// What to tell the user if the column has a value.
+    pub(super) note: Option<String>,
+}
+
+impl Column {
+    pub(super) fn new(name: &str, role: Role) -> Self {
+        Self {
+            name: name.to_string(),
+            role,
+            syntax: Syntax::Inferred,
+            field_type: None,
+            time_format: None,
+            default: String::new(),
+            template: None,
+            note: None,
+        }
+    }
+}
+
+/// A part of a computed value.
+#[derive(Debug)]
+pub(super) enum TemplatePart {
+    Text(String),
+    Column(usize),
+}
+
+/// The columns of the rows below one header.
+#[derive(Debug, Default)]
+pub(super) struct Table {
+    /// The columns of the file, followed by those that annotations add.
+    pub(super) columns: Vec<Column>,
+    /// The number of columns in the file.
+    pub(super) width: usize,
+    /// The parts of the time, in order.
+    pub(super) time: Vec<usize>,
+    pub(super) measurement: Option<usize>,
+    pub(super) tags: Vec<usize>,
+    pub(super) fields: Vec<usize>,
+    pub(super) field_name: Option<usize>,
+    pub(super) templates: Vec<(usize, Vec<TemplatePart>)>,
+}
+
+/// The columns of a header without annotations.
+pub(super) fn plain_columns(
+    header: &[String],
+    dialect: Dialect,
+    options: &CsvOptions,
+) -> Vec<Column> {
+    let column = |(index, name): (usize, &String)| {
+        let role = match (dialect, index, name.as_str()) {
+            (Dialect::InfluxV1, 0, _) => Role::Measurement,
+            (Dialect::InfluxV1, 1, "tags") => Role::TagSet,
+            (.., "") if !options.columns.is_empty() => Role::Skipped,
+            _ => Role::Field,
+        };
+        Column::new(name, role)
+    };
+    let mut columns: Vec<Column> = header.iter().enumerate().map(column).collect();
+    if dialect != Dialect::Plain
+        && let Some(time) = columns.iter_mut().find(|column| column.name == "time")
+    {
+        time.role = Role::Time;
+    }
+    columns
+}
+
+impl Table {
+    /// Applies the options to the columns, of which the first `width` are in the file.
+    pub(super) fn new(
+        mut columns: Vec<Column>,
+        width: usize,
+        options: &CsvOptions,
+    ) -> Result<Self, CsvError> {
+        let original: Vec<String> = columns.iter().map(|column| column.name.clone()).collect();
+        let names = rename(&mut columns);
+        let time = time_columns(&columns, &names, options)?;
+        if let Some(index) = time.iter().find(|index| {
+            original
+                .iter()
+                .filter(|name| !name.is_empty() && **name == original[**index])
+                .count()
+                > 1
+        }) {
+            return Err(CsvError::RepeatedTimeColumn(original[*index].clone()));
+        }
+        for (index, column) in columns.iter_mut().enumerate() {
+            if time.contains(&index) {
+                (column.role, column.note) = (Role::Time, None);
+            } else if column.role == Role::Time {
+                column.role = Role::Field;
+            }
+        }
+        apply_tags_and_types(&mut columns, &names, options)?;
+        if columns
+            .iter()
+            .any(|column| column.name == "time" && matches!(column.role, Role::Tag | Role::Field))
+        {
+            return Err(CsvError::ReservedName);
+        }
+        let with_role = |roles: &[Role]| -> Vec<usize> {
+            (0..columns.len())
+                .filter(|index| roles.contains(&columns[*index].role))
+                .collect()
+        };
+        let has_value_column = !with_role(&[Role::FieldValue]).is_empty();
+        let field_name = with_role(&[Role::FieldName]).pop();
+        if field_name.is_some() && !has_value_column {
+            return Err(CsvError::NoValueColumn);
+        }
+        let templates = columns.iter().enumerate().filter_map(|(index, column)| {
+            Some(parse_template(column.template.as_ref()?, &names).map(|parts| (index, parts)))
+        });
+        Ok(Self {
+            width,
+            time,
+            measurement: with_role(&[Role::Measurement]).pop(),
+            tags: with_role(&[Role::Tag, Role::TagSet]),
+            fields: with_role(&[Role::Field, Role::FieldValue]),
+            field_name,
+            templates: templates.collect::<Result<_, _>>()?,
+            columns,
+        })
+    }
+
+    /// The names of the time's columns.
+    pub(super) fn time_name(&self) -> String {
+        let names: Vec<&str> = self
+            .time
+            .iter()
+            .map(|index| self.columns[*index].name.as_str())
+            .collect();
+        names.join(",")
+    }
+
+    /// The format that an annotation declares for the time.
+    pub(super) fn time_format(&self) -> Option<&TimeFormat> {
+        match self.time.as_slice() {
+            [index] => self.columns[*index].time_format.as_ref(),
+            _ => None,
+        }
+    }
+
+    pub(super) fn names(&self) -> Vec<String> {
+        self.columns
+            .iter()
+            .map(|column| column.name.clone())
+            .collect()
+    }
+}
+
+/// Gives each column a name of its own, and returns the names. A stored column keeps its name before a skipped one does.
+fn rename(columns: &mut [Column]) -> Vec<String> {
+    for (index, column) in columns.iter_mut().enumerate() {
+        if column.name.is_empty() && column.role == Role::Field {
+            column.name = nameless(index);
+            column.note = Some(format!(
+                "column {} has no name and is stored as {:?}; use --columns to name or skip it",
+                index + 1,
+                column.name
+            ));
+        }
+    }
+    let mut order: Vec<usize> = (0..columns.len()).collect();
+    order.sort_by_key(|index| columns[*index].role == Role::Skipped);
+    let names = unique_names(order.iter().map(|index| columns[*index].name.as_str()));
+    for (index, name) in order.into_iter().zip(names) {
+        let column = &mut columns[index];
+        if column.role != Role::Skipped && !column.name.is_empty() && column.name != name {
+            column.note = Some(format!(
+                "column {} is stored as {name:?} instead of {:?}",
+                index + 1,
+                column.name
+            ));
+        }
+        column.name = name;
+    }
+    columns.iter().map(|column| column.name.clone()).collect()
+}
+
+fn nameless(index: usize) -> String {
+    format!("column_{}", index + 1)
+}
+
+/// The names for the cells of a header. An empty cell becomes `column_3`, the second `Value` becomes `Value_2`, and line
+/// breaks, which line protocol cannot express, become spaces.
+pub(super) fn unique_names<'a>(cells: impl Iterator<Item = &'a str>) -> Vec<String> {
+    let name = |(index, cell): (usize, &str)| match cell.trim() {
+        "" => nameless(index),
+        name => name.lines().map(str::trim).collect::<Vec<&str>>().join(" "),
+    };
+    let mut names: Vec<String> = cells.enumerate().map(name).collect();
+    let mut taken: HashSet<String> = names.iter().cloned().collect();
+    let mut counts: HashMap<String, u64> = HashMap::new();
+    for name in &mut names {
+        let count = counts.entry(name.clone()).or_default();
+        *count += 1;
+        if *count > 1 {
+            while !taken.insert(format!("{name}_{count}")) {
+                *count += 1;
+            }
+            *name = format!("{name}_{count}");
+        }
+    }
+    names
+}
+
+pub(super) fn is_time_name(name: &str) -> bool {
+    TIME_NAMES
+        .iter()
+        .any(|time| time.eq_ignore_ascii_case(name))
+}
+
+/// Finds the column that an option names. Letter case only matters if several columns differ in nothing else.
+pub(super) fn find_column(names: &[String], wanted: &str) -> Option<usize> {
+    let wanted = wanted.trim();
+    let similar = || {
+        let wanted = wanted.to_lowercase();
+        let mut found = (0..names.len()).filter(|index| names[*index].to_lowercase() == wanted);
+        found.next().filter(|_| found.next().is_none())
+    };
+    names
+        .iter()
+        .position(|name| name == wanted)
+        .or_else(similar)
+}
+
+fn time_columns(
+    columns: &[Column],
+    names: &[String],
+    options: &CsvOptions,
+) -> Result<Vec<usize>, CsvError> {
+    if !options.time.is_empty() {
+        let find = |name: &String| {
+            find_column(names, name).ok_or_else(|| CsvError::UnknownColumn {
+                option: "time",
+                name: name.clone(),
+                columns: names.join(", "),
+            })
+        };
+        return options.time.iter().map(find).collect();
+    }
+    let matching = |matches: fn(&Column) -> bool| -> Vec<usize> {
+        (0..columns.len())
+            .filter(|index| matches(&columns[*index]))
+            .collect()
+    };
+    let mut found = matching(|column| column.role == Role::Time);
+    if found.is_empty() {
+        found = matching(|column| column.role == Role::Field && is_time_name(&column.name));
+    }
+    if found.len() == 1 {
+        Ok(found)
+    } else {
+        Err(CsvError::NoTimeColumn {
+            columns: names.join(", "),
+        })
+    }
+}
+
+/// Applies `tags` and `types`. A name that this table lacks may belong to another table, so the survey checks for those.
+fn apply_tags_and_types(
+    columns: &mut [Column],
+    names: &[String],
+    options: &CsvOptions,
+) -> Result<(), CsvError> {
+    for name in options.tags.iter().flatten() {
+        let Some(column) = find_column(names, name).map(|index| &mut columns[index]) else {
+            continue;
+        };
+        if column.role == Role::Time {
+            return Err(CsvError::option("tags", name, "that column is the time"));
+        }
+        if column.role == Role::Skipped {
+            column.note = None;
+        }
+        // Tags are spelled as in the option, so that they are the same in all files.
+        (column.name, column.role) = (name.trim().to_string(), Role::Tag);
+    }
+    for (name, field_type) in &options.types {
+        let Some(column) = find_column(names, name).map(|index| &mut columns[index]) else {
+            continue;
+        };
+        if !matches!(column.role, Role::Field | Role::FieldValue) {
+            return Err(CsvError::option(
+                "types",
+                name,
+                "that column is not a field",
+            ));
+        }
+        if column
+            .field_type
+            .replace(*field_type)
+            .is_some_and(|other| other != *field_type)
+        {
+            return Err(CsvError::option(
+                "types",
+                name,
+                "the column is given two types",
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn parse_template(mut template: &str, names: &[String]) -> Result<Vec<TemplatePart>, CsvError> {
+    let mut parts = Vec::new();
+    while let Some((text, rest)) = template.split_once("${")
+        && let Some((name, rest)) = rest.split_once('}')
+    {
+        let index = find_column(names, name).ok_or_else(|| CsvError::UnknownPlaceholder {
+            name: name.to_string(),
+            columns: names.join(", "),
+        })?;
+        parts.extend([
+            TemplatePart::Text(text.to_string()),
+            TemplatePart::Column(index),
+        ]);
+        template = rest;
+    }
+    parts.push(TemplatePart::Text(template.to_string()));
+    Ok(parts)
+}

@@ -1,0 +1,190 @@
+//! CSV that InfluxDB and HyperbyteDB write, and the annotations of `influx write`.
+
+use super::*;
+
+#[track_caller]
+fn convert(text: &str) -> String {
+    lines(text, &options(""))
+}
+
+#[test]
+fn influxdb_1_tags_are_read_with_and_without_escapes() {
+    for (cell, tags) in [
+        (r"room=living\ room", r"room=living\ room"),
+        (r"a\=b=c\,d\=e,f=g\h", r"a\=b=c\,d\=e,f=g\h"),
+        ("room=living room", r"room=living\ room"),
+        ("h=a,y=,z=b,c", r"h=a,z=b\,c"),
+    ] {
+        let text = format!(
+            "name,tags,time,v\ncpu,\"{cell}\",{NOON},1.234\nname,tags,time,w\ncpu,,{NOON},x \n"
+        );
+        assert_eq!(
+            convert(&text),
+            format!("cpu,{tags} v=1.234 {NOON}\ncpu w=\"x \" {NOON}\n")
+        );
+    }
+    assert_refused(
+        &format!("name,time,h,v\nm,{NOON},a,1\n"),
+        &options(""),
+        "--tags 'h'",
+    );
+}
+
+#[test]
+fn query_output_keeps_strings_that_look_like_null() {
+    let text = "# a\\,b,h=a\ntime,v,s\n2026-01-31T12:00:00Z,1.5,-\n# n,h=b\ntime,r,s,t\n2026-01-31T12:00:00Z,\"\",\"-\", x\n";
+    assert_eq!(
+        convert(text),
+        format!("a\\,b,h=a v=1.5 {NOON}\nn,h=b r=\"\",s=\"-\",t=\" x\" {NOON}\n")
+    );
+}
+
+#[test]
+fn measurement_option_renames_but_does_not_merge() {
+    let text = format!("name,time,v\na,{NOON},1\n");
+    assert_eq!(
+        lines(&text, &options("measurement x")),
+        format!("x v=1 {NOON}\n")
+    );
+    let text = format!("{text}b,{NOON},2\n");
+    assert_refused(&text, &options("measurement x"), "would merge");
+    assert_eq!(
+        lines(&text, &options("measurement x; tags name")),
+        format!("x,name=a v=1 {NOON}\nx,name=b v=2 {NOON}\n")
+    );
+}
+
+#[test]
+fn flux_result_keeps_its_types_tags_and_strings() {
+    let text = "#datatype,string,long,dateTime:RFC3339,dateTime:RFC3339,unsignedLong,string,string,string,string\r\n\
+        #group,false,false,true,false,false,true,true,true,true\r\n\
+        #default,_result,,,,,,,,\r\n\
+        ,result,table,_start,_time,_value,_field,_measurement,result,table\r\n\
+        ,,0,2026-01-01T00:00:00Z,2026-01-31T12:00:00Z,18446744073709551615,n,m,ok,t1\r\n\
+        \r\n\
+        #datatype,string,long,dateTime:RFC3339,string,string,string\r\n\
+        #group,false,false,false,false,true,true\r\n\
+        ,result,table,_time,_value,_field,_measurement\r\n\
+        ,,1,2026-01-31T12:00:00Z,\" 007 \",s,m\r\n";
+    assert_eq!(
+        convert(text),
+        format!("m,result=ok,table=t1 n=18446744073709551615u {NOON}\nm s=\" 007 \" {NOON}\n")
+    );
+    let as_float = lines(text, &options("types n=float"));
+    assert!(as_float.contains(" n=18446744073709552000 "), "{as_float}");
+}
+
+#[test]
+fn flux_result_without_annotations_follows_each_header() {
+    let text = ",result,table,_time,_value,_field,_measurement,host\n,_result,0,2026-01-31T12:00:00Z,1,v,m,a\n\n\
+        ,result,table,_time,_value,_field,_measurement,room,site\n,_result,1,2026-01-31T12:00:00Z,2,v,m,b,c\n";
+    assert_eq!(
+        convert(text),
+        format!("m,host=a v=1 {NOON}\nm,room=b,site=c v=2 {NOON}\n")
+    );
+}
+
+#[test]
+fn pivoted_flux_result_has_a_field_in_each_column() {
+    let table =
+        ",result,table,_time,_measurement,host,n,v\n,_result,0,2026-01-31T12:00:00Z,cpu,a,1,2.5\n";
+    let annotated = format!(
+        "#group,false,false,false,true,true,false,false\n#datatype,string,long,dateTime:RFC3339,string,string,long,double\n{table}"
+    );
+    assert_eq!(
+        convert(&annotated),
+        format!("cpu,host=a n=1i,v=2.5 {NOON}\n")
+    );
+    assert_refused(table, &options(""), "--tags 'host'");
+    assert_eq!(
+        lines(table, &options("tags host")),
+        format!("cpu,host=a n=1,v=2.5 {NOON}\n")
+    );
+}
+
+#[test]
+fn annotations_of_influx_write_take_effect() {
+    for (text, expected) in [
+        (
+            "#datatype measurement,double,dateTime:2006-01-02 15:04\n#timezone -0500\n#constant tag,site,north\nm,v,time\nheat,1.5,2026-01-31 07:00\n",
+            "heat,site=north v=1.5",
+        ),
+        (
+            "# a comment\n#constant,measurement,x\n#concat,dateTime:Jan _2 2006 3PM,${day} ${hour}\n#concat tag,who,${a}-${b}\n\
+             day|ignored,hour|ignored,a|ignored,b|string\nJan 31 2026,12PM,p,q\n",
+            "x,who=p-q b=\"q\"",
+        ),
+        (
+            "sep=;\nresult|tag|none;d|double:,. ;l|long:,_;b|boolean:ja:nein|ja;t|dateTime:number\n;1.234 567,5;1_000,00;;1769860800000000000\n",
+            "m,result=none d=1234567.5,l=1000i,b=true",
+        ),
+        (
+            "#datatype tag,duration,boolean,field,field,field,ignored,time\n#default t0\ntable,d,b,i,s,f,x,t\n,1h30m,N,5i,\"\"\"a\\\"\"b\"\"\",1.5,9,2026-01-31T12:00:00Z\n",
+            "m,table=t0 d=5400000000000i,b=false,i=5i,s=\"a\\\"b\",f=1.5",
+        ),
+        (
+            "#constant measurement,x\ntime,v\n2026-01-31 12:00,1\n",
+            "x v=1",
+        ),
+    ] {
+        assert_eq!(
+            lines(text, &options("tags")),
+            format!("{expected} {NOON}\n"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn constant_applies_until_it_is_replaced_or_the_table_ends() {
+    let text = "#constant tag,site,a\n#datatype double,time\nv,t\n1,1\n#constant tag,site,b\n2,2\n\
+        #constant tag,room,c\n#datatype time,long\nt,n\n3,3\n";
+    assert_eq!(
+        convert(text),
+        "m,site=a v=1 1\nm,site=b v=2 2\nm,room=c n=3i 3\n"
+    );
+}
+
+#[test]
+fn annotation_that_cannot_take_effect_is_refused() {
+    for (annotations, given, advice) in [
+        (
+            "#datatype double,time\n#unit kW,s",
+            "",
+            "line 2: unknown annotation \"#unit\"",
+        ),
+        (
+            "#datatype float,time",
+            "",
+            "\"float\" is not a valid data type",
+        ),
+        ("#datatype double:,.,time", "", "quote a format"),
+        ("#datatype double,dateTime:soon", "", "as in Go"),
+        ("#datatype double,time\n#timezone Local", "", "--timezone"),
+        (
+            "#datatype double,time\n#timezone -0500",
+            "timezone UTC",
+            "differs",
+        ),
+        ("#datatype double,time\n#constant tag,site", "", "one value"),
+        ("#datatype double,time\n#concat tag,site,${w}", "", "\"w\""),
+        (
+            "#datatype double,dateTime:number",
+            "",
+            "--precision s or --precision ns",
+        ),
+    ] {
+        assert_refused(
+            &format!("{annotations}\nv,t\n1,1769860800\n"),
+            &options(given),
+            advice,
+        );
+    }
+    let text = "#datatype long,dateTime:number\nv,t\n1,1769860800\n1.5,1769860801\n";
+    let result = import(text, &options("precision s"));
+    assert_eq!(result.lines, format!("m v=1i {NOON}\n"));
+    assert!(
+        result.rejected[0].contains("\"1.5\" is not a 64-bit integer"),
+        "{result:?}"
+    );
+}

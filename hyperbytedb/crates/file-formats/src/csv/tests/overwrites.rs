@@ -1,0 +1,73 @@
+//! Rows that replace each other.
+
+use std::collections::{HashMap, HashSet};
+
+use proptest::prelude::*;
+
+use super::*;
+
+#[test]
+fn conflict_names_its_likely_cause() {
+    for (rows, cause) in [
+        (
+            "2026-01-31 12:00,1\n2026-01-31T13:00:00+01:00,2\n",
+            "--tags",
+        ),
+        ("2026-01-31,1\n2026-01-31,2\n", "add it to --time"),
+        ("2025-10-26 02:00,1\n2025-10-26 02:00,2\n", "--timezone"),
+    ] {
+        let result = import(&format!("time,v\n{rows}"), &options(""));
+        let message = result.overwrites.conflicts.unwrap().to_string();
+        assert!(
+            message.contains("line 3 replaces line 2") && message.contains(cause),
+            "{message}"
+        );
+    }
+}
+
+#[test]
+fn conflict_is_found_at_any_distance_and_among_any_number_of_series() {
+    const ROWS: usize = 140_000;
+    let rows: String = (0..2 * ROWS)
+        .map(|row| {
+            format!(
+                "1769860800,{},{}\n",
+                row % ROWS,
+                u8::from(row == 2 * ROWS - 1)
+            )
+        })
+        .collect();
+    let overwrites = import(&format!("time,id,v\n{rows}"), &options("tags id")).overwrites;
+    assert_eq!(overwrites.replacing_rows, ROWS as u64);
+    assert_eq!(overwrites.conflicts.unwrap().rows, 1);
+}
+
+proptest! {
+    #[test]
+    fn counts_match_a_map_of_all_values(
+        rows in prop::collection::vec((0..3_u8, 0..8_i64, any::<bool>(), [prop::option::of(0..2_u8), prop::option::of(0..2_u8)]), 0..30),
+    ) {
+        let mut text = "time,host,a,b\n2026-01-01,other,1,1\n".to_string();
+        let (mut points, mut values) = (HashSet::new(), HashMap::new());
+        let (mut replacing_rows, mut conflicting_rows) = (0, 0);
+        for (host, hour, has_offset, cells) in rows {
+            let time = if has_offset { format!("T{:02}:00:00+01:00", hour + 1) } else { format!(" {hour}:00") };
+            let [a, b] = cells.map(|cell| cell.map(|value| value.to_string()).unwrap_or_default());
+            text.push_str(&format!("2026-01-31{time},h{host},{a},{b}\n"));
+            let (mut replaces, mut conflicts) = (false, false);
+            for (field, value) in cells.iter().enumerate().filter_map(|(field, cell)| Some((field, (*cell)?))) {
+                points.insert((host, hour));
+                let earlier = values.insert((host, hour, field), value);
+                replaces |= earlier.is_some();
+                conflicts |= earlier.is_some_and(|earlier| earlier != value);
+            }
+            replacing_rows += u64::from(replaces);
+            conflicting_rows += u64::from(conflicts);
+        }
+        let Import { counts, overwrites, .. } = import(&text, &options("tags host"));
+        prop_assert_eq!(counts.converted_rows - overwrites.merged_rows, points.len() as u64 + 1);
+        prop_assert_eq!(counts.values - overwrites.replaced_values, values.len() as u64 + 2);
+        prop_assert_eq!(overwrites.replacing_rows, replacing_rows);
+        prop_assert_eq!(overwrites.conflicts.map_or(0, |conflicts| conflicts.rows), conflicting_rows);
+    }
+}

@@ -1,0 +1,238 @@
+//! Formats, patterns and zones of times.
+
+use super::*;
+
+fn file(times: &[&str]) -> String {
+    let rows = times.iter().map(|time| format!("\"{time}\",1\n"));
+    format!("time,v\n{}", rows.collect::<String>())
+}
+
+#[track_caller]
+fn read(times: &[&str], given: &str) -> Vec<i64> {
+    let lines = lines(&file(times), &options(given));
+    lines
+        .lines()
+        .map(|line| line.rsplit(' ').next().unwrap().parse().unwrap())
+        .collect()
+}
+
+#[test]
+fn common_times_are_read_without_options() {
+    for text in [
+        "2026-01-31T12:00:00",
+        "2026/01/31 12:00",
+        "20260131 12:00",
+        "202601311200",
+        "20260131120000",
+        "31.01.2026 12:00",
+        "31.1.26, 12:00:00",
+        "31/01/2026 12:00 PM",
+        "1/31/2026 12:00:00\u{202f}pm",
+        "1/31/2026 12 PM",
+        "31-Jan-2026 12:00",
+        "January 31, 2026 12:00",
+        "2026 jan 31 12:00",
+        "2026-01-31T13:30:00.0+01:30",
+        "2026-01-31 07:00:00-05",
+        "2026-01-31 07:00-05:00",
+        "2026-01-31 13:00 GMT+1",
+        "2026-01-31 13:00 Europe/Berlin",
+        "2026-01-31 12:00 UTC",
+        "1769860800",
+        "1769860800.0",
+        "1769860800000",
+        "1769860800000000",
+        "1769860800000000000",
+        "46053.5",
+    ] {
+        assert_eq!(read(&[text], ""), [NOON], "{text}");
+    }
+    assert_eq!(
+        read(&["01/02/2026", "31/01/2026 12:00"], ""),
+        [NOON + 12 * HOUR, NOON]
+    );
+    assert_eq!(read(&["31.01.2026 24:00"], ""), [NOON + 12 * HOUR]);
+    assert_eq!(read(&["2026-01-31 00:00:00-05:00"], ""), [NOON - 7 * HOUR]);
+}
+
+#[test]
+fn every_part_of_a_pattern_takes_effect() {
+    const DAY: i64 = 24 * HOUR;
+    for (pattern, text, expected) in [
+        ("%Y%m%d%H", "2026013112", NOON),
+        ("%Y%m%d%H", "2026013124", NOON + 12 * HOUR),
+        ("%Y-%m-%d %I %p", "2026-01-31 01 PM", NOON + HOUR),
+        (
+            "%Y-%m-%d %H:%M:%S.%f",
+            "2026-01-31 12:00:00.5",
+            NOON + SECOND / 2,
+        ),
+        ("%Y-%m-%d'T'%H:%M", "2026-01-31T12:00", NOON),
+        ("%Y-%m-%d %H:%M %Z", "2026-01-31 12:00 GMT", NOON),
+        ("%Y-%m-%d %H:%M%z", "2026-01-31 06:00-06:00", NOON),
+        ("%Y-%j %H", "2026-031 12", NOON),
+        ("%Y", "2026", NOON - 30 * DAY - 12 * HOUR),
+        ("%Y-%m", "2026-02", NOON + 12 * HOUR),
+        ("%b-%y", "Feb-26", NOON + 12 * HOUR),
+        ("%s", "1769860800", NOON),
+        ("%+", "2026-01-31T13:00:00+01:00", NOON),
+        ("dd.MM.yyyy HH:mm", "31.01.2026 12:00", NOON),
+        ("DD/MM/YYYY hh:mm", "31/01/2026 12:00", NOON),
+        ("HH:mm dd.MM.yyyy", "12:00 31.01.2026", NOON),
+        ("YYYY-MM-DD HH:MM:SS", "2026-01-31 12:00:01", NOON + SECOND),
+        (
+            "EEE, d MMMM yyyy 'at' h:mm a",
+            "Sat, 31 January 2026 at 1:00 PM",
+            NOON + HOUR,
+        ),
+        (
+            "yyyy-MM-dd'T'HH:mm:ss.SSZ",
+            "2026-01-31T12:00:00.25Z",
+            NOON + SECOND / 4,
+        ),
+        ("mdy", "01.31.2026 12:00", NOON),
+        ("s", "-1.5", -3 * SECOND / 2),
+    ] {
+        assert_eq!(
+            read(&[text], &format!("time-format {pattern}")),
+            [expected],
+            "{pattern}"
+        );
+    }
+    for (pattern, reason) in [
+        ("%Y-%m-%d %I:%M", "%p"),
+        ("%Y-%m-%d %M", "no hour"),
+        ("%Y-%m-%d %H:%m:%S", "no minute"),
+        ("%Y-%d", "month"),
+        ("%s %H", "whole time"),
+        ("soon", "with a year"),
+    ] {
+        assert_refused(
+            &file(&["2026-01-31 01:00"]),
+            &options(&format!("time-format {pattern}")),
+            reason,
+        );
+    }
+}
+
+#[test]
+fn columns_of_a_time_are_joined_in_the_order_of_the_option() {
+    let text = "hour,year,day,month,v\n12,2026,31,1,1\n,2026,30,1,2\n";
+    for format in ["", "time-format %Y%m%d%H", "time-format %Y %m %d %H"] {
+        let result = import(
+            text,
+            &options(&format!("time year+month+day+hour; {format}")),
+        );
+        assert_eq!(result.lines, format!("m v=1 {NOON}\n"));
+        assert_eq!(
+            result.rejected,
+            ["3: the time, or a part of it, is missing"]
+        );
+    }
+}
+
+#[test]
+fn time_with_several_readings_is_refused() {
+    for (times, given, advice) in [
+        (
+            &["02/02/2026", "01/02/2026"][..],
+            "",
+            "(line 3) can be read as different times; choose with --time-format 'dmy' or --time-format 'mdy'",
+        ),
+        (
+            &["2025030412", "2025030413"],
+            "",
+            "--time-format 's' or --time-format '%Y%m%d%H'",
+        ),
+        (&["2503041300"], "", "'%y%m%d%H%M'"),
+        (
+            &["13/01/2026", "01/02/2026", "01/13/2026"],
+            "",
+            "(line 4) does not have the same format",
+        ),
+        (&["1769860800000", "1769860801"], "", "same format"),
+        (&["100", "40000"], "", "same format"),
+        (&["2026-01-31-05"], "", "--time-format"),
+        (&["soon"], "", "--time-format"),
+        (&["2026-01-31"], "time-format dmy", "cannot read"),
+        (&["2026-01-31 06:00-06:15"], "", "--period-start"),
+        (
+            &["31.01.2026 06:00-07:00", "31.01.2026 23:00-00:00"],
+            "time-format dmy",
+            "--period-start",
+        ),
+        (
+            &["2026-07-31 14:00 CEST"],
+            "time-format %Y-%m-%d %H:%M %Z",
+            "--timezone",
+        ),
+        (
+            &["2026-07-31 14:00 CET"],
+            "timezone Europe/Berlin",
+            "--timezone",
+        ),
+    ] {
+        assert_refused(&file(times), &options(given), advice);
+    }
+}
+
+#[test]
+fn period_is_stored_at_its_start() {
+    for text in [
+        "31.01.2026 12:00-12:15",
+        "2026-01-31 12:00 - 2026-01-31 12:15",
+        "2026-01-31 12:00\u{2013}24:00",
+    ] {
+        assert_eq!(read(&[text], "period-start"), [NOON], "{text}");
+    }
+}
+
+#[test]
+fn repeated_hour_follows_the_order_of_rows_or_is_refused() {
+    // 2025-10-26T00:00:00Z, the first 02:00 in Berlin.
+    const FIRST: i64 = 1_761_436_800 * SECOND;
+    let times = |clock: &[&str]| -> Vec<String> {
+        clock
+            .iter()
+            .map(|time| format!("2025-10-26 {time}"))
+            .collect()
+    };
+    let half_hours = |clock: &[&str], given: &str| -> Vec<i64> {
+        let times = times(clock);
+        let read = read(
+            &times.iter().map(String::as_str).collect::<Vec<_>>(),
+            &format!("timezone Europe/Berlin; {given}"),
+        );
+        read.iter().map(|time| (time - FIRST) * 2 / HOUR).collect()
+    };
+    assert_eq!(
+        half_hours(&["01:30", "02:00", "02:30", "02:00", "02:30", "03:00"], ""),
+        [-1, 0, 1, 2, 3, 4]
+    );
+    assert_eq!(
+        half_hours(&["03:00", "02:00", "02:00", "01:00"], "later"),
+        [4, 2, 0, -2]
+    );
+    assert_eq!(half_hours(&["02:30 CET", "02:00 CEST"], ""), [3, 0]);
+    assert_eq!(
+        half_hours(&["01:00", "02:00", "03:00"], "later"),
+        [-2, 2, 4]
+    );
+    for clock in [
+        &["01:00", "02:00", "03:00"][..],
+        &["01:30", "02:00", "02:00", "02:30", "02:30", "03:00"],
+    ] {
+        let times = times(clock);
+        let text = file(&times.iter().map(String::as_str).collect::<Vec<_>>());
+        assert_refused(
+            &text,
+            &options("timezone Europe/Berlin"),
+            "line 3: this local time occurs twice",
+        );
+    }
+    let spring = import(
+        &file(&["2026-03-29 01:30", "2026-03-29 02:30"]),
+        &options("timezone Europe/Berlin"),
+    );
+    assert!(spring.rejected[0].contains("does not exist"), "{spring:?}");
+}

@@ -1,0 +1,191 @@
+//! The formats of times.
+
+mod date;
+mod detection;
+mod pattern;
+mod repeated_hours;
+mod zone;
+
+use chrono::DateTime;
+
+use super::CsvError;
+use super::number::is_digits;
+pub(super) use date::DateOrder;
+pub(super) use date::period_start;
+use date::{parse_compact, parse_date_time};
+pub(super) use detection::{TimeDetector, TimeParser, Timeline};
+pub(super) use pattern::Pattern;
+pub use repeated_hours::Occurrence;
+pub(super) use repeated_hours::RepeatedHours;
+pub(super) use zone::{Instant, TimeError, Zone};
+
+pub(super) const SECOND: i64 = 1_000_000_000;
+pub(super) const HOUR: i64 = 3600 * SECOND;
+pub(super) const DAY: i64 = 24 * HOUR;
+/// The years 1990 to 2100. A number that is a time in this range in one unit is outside the range in every other.
+const PLAUSIBLE_TIMES: std::ops::Range<i64> = 631_152_000 * SECOND..4_102_444_800 * SECOND;
+/// The serial number of 1970-01-01 in spreadsheets.
+const DAYS_BEFORE_1970: i64 = 25_569;
+const UNITS: [(&str, i64); 8] = [
+    ("s", SECOND),
+    ("ms", 1_000_000),
+    ("us", 1000),
+    ("ns", 1),
+    ("u", 1000),
+    ("n", 1),
+    ("m", 60 * SECOND),
+    ("h", HOUR),
+];
+
+/// A time format.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum TimeFormat {
+    /// A number since 1970, in units of this many nanoseconds.
+    Unix(i64),
+    /// A spreadsheet's serial number, in days.
+    SpreadsheetDays,
+    /// A date with an optional time of day, in any common notation.
+    Date(DateOrder),
+    /// `YYYYMMDDhh`, with optional minutes and seconds.
+    Compact,
+    /// `YYMMDDhhmm`, with optional seconds. It is never chosen, since the day may as well come first, but it keeps such
+    /// digits from being taken for seconds.
+    CompactShortYear,
+    /// The `dateTime` of annotated CSV: RFC 3339, or a number in this unit.
+    DateOrUnix(i64),
+    Pattern(Pattern),
+}
+
+/// Parses the `precision` option and returns its unit in nanoseconds.
+pub(super) fn parse_precision(name: &str) -> Result<i64, CsvError> {
+    let unit = UNITS
+        .iter()
+        .find(|(unit, _)| unit.eq_ignore_ascii_case(name));
+    let unknown = || CsvError::option("precision", name, "use ns, u, ms, s, m or h");
+    unit.map(|(_, nanoseconds)| *nanoseconds)
+        .ok_or_else(unknown)
+}
+
+impl TimeFormat {
+    /// Parses the `time_format` option.
+    pub(super) fn from_option(text: &str) -> Result<Self, CsvError> {
+        if let Ok(unit) = parse_precision(text) {
+            return Ok(Self::Unix(unit));
+        }
+        Ok(match text.to_ascii_lowercase().as_str() {
+            "days" => Self::SpreadsheetDays,
+            "ymd" | "iso" | "rfc3339" => Self::Date(DateOrder::Ymd),
+            "dmy" => Self::Date(DateOrder::Dmy),
+            "mdy" => Self::Date(DateOrder::Mdy),
+            _ => {
+                let pattern = Pattern::from_option(text);
+                Self::Pattern(
+                    pattern.map_err(|reason| CsvError::option("time-format", text, reason))?,
+                )
+            }
+        })
+    }
+
+    /// The formats that are detected without an option. `unit` is the unit of numbers, if known.
+    pub(super) fn detectable(unit: Option<i64>) -> Vec<Self> {
+        let orders = [DateOrder::Ymd, DateOrder::Dmy, DateOrder::Mdy];
+        let mut formats = orders.map(Self::Date).to_vec();
+        match unit {
+            Some(unit) => formats.push(Self::Unix(unit)),
+            None => {
+                formats.extend(UNITS[..4].iter().map(|(_, unit)| Self::Unix(*unit)));
+                formats.extend([Self::SpreadsheetDays, Self::Compact, Self::CompactShortYear]);
+            }
+        }
+        formats
+    }
+
+    /// The value of the `time_format` option that reads this example in this format.
+    pub(super) fn option_value(&self, example: &str) -> &'static str {
+        match self {
+            Self::Unix(unit) | Self::DateOrUnix(unit) => UNITS
+                .iter()
+                .find(|(_, known)| known == unit)
+                .map_or("ns", |(name, _)| name),
+            Self::SpreadsheetDays => "days",
+            Self::Date(DateOrder::Ymd) => "ymd",
+            Self::Date(DateOrder::Dmy) => "dmy",
+            Self::Date(DateOrder::Mdy) => "mdy",
+            Self::Compact => &"%Y%m%d%H%M%S"[..example.len().clamp(10, 14) - 2],
+            Self::CompactShortYear => &"%y%m%d%H%M%S"[..example.len().clamp(10, 12)],
+            Self::Pattern(_) => "PATTERN",
+        }
+    }
+
+    /// Parses a time. `zone` applies if the text does not name one.
+    pub(super) fn parse(&self, text: &str, zone: Zone) -> Result<Instant, TimeError> {
+        let parsed = match self {
+            Self::Unix(unit) => {
+                return scale(text, *unit)
+                    .map(Instant::Exact)
+                    .ok_or(TimeError::Unreadable);
+            }
+            Self::DateOrUnix(unit) => match scale(text, *unit) {
+                Some(time) => return Ok(Instant::Exact(time)),
+                None => parse_date_time(text, DateOrder::Ymd),
+            },
+            Self::SpreadsheetDays => spreadsheet_time(text).map(|local| (local, None)),
+            Self::Date(order) => parse_date_time(text, *order),
+            Self::Compact => parse_compact(text).map(|local| (local, None)),
+            Self::CompactShortYear if text.len() >= 10 => {
+                parse_compact(&format!("20{text}")).map(|local| (local, None))
+            }
+            Self::CompactShortYear => None,
+            Self::Pattern(pattern) => pattern.parse(text),
+        };
+        let (local, suffix) = parsed.ok_or(TimeError::Unreadable)?;
+        zone.resolve(local, suffix)
+    }
+
+    /// Returns true if a text that this format has parsed is evidence for the format. Any number is a time in some
+    /// unit, so it only counts if the result is a usual time.
+    pub(super) fn is_supported_by(&self, text: &str, parsed: &Result<Instant, TimeError>) -> bool {
+        match (self, parsed) {
+            (_, Err(TimeError::Unreadable)) => false,
+            (Self::Unix(_) | Self::SpreadsheetDays, Ok(instant)) => {
+                PLAUSIBLE_TIMES.contains(&instant.earliest())
+            }
+            // By convention, dates with points start with the day, or with a year of four digits.
+            (Self::Date(order), _) if *order != DateOrder::Dmy => {
+                let digits = text.bytes().take_while(u8::is_ascii_digit).count();
+                digits == 0 || digits > 2 || !text[digits..].starts_with('.')
+            }
+            _ => true,
+        }
+    }
+}
+
+/// The unit coarser than nanoseconds in which a number is a usual time.
+pub(super) fn plausible_coarse_unit(text: &str) -> Option<&'static str> {
+    let is_plausible =
+        |unit: i64| scale(text, unit).is_some_and(|time| PLAUSIBLE_TIMES.contains(&time));
+    UNITS[..3]
+        .iter()
+        .find(|(_, unit)| is_plausible(*unit))
+        .map(|(name, _)| *name)
+}
+
+fn spreadsheet_time(text: &str) -> Option<chrono::NaiveDateTime> {
+    let time = scale(text, DAY)?.checked_sub(DAYS_BEFORE_1970 * DAY)?;
+    // The fraction of a serial number is accurate to milliseconds only.
+    DateTime::from_timestamp_millis((time + 500_000).div_euclid(1_000_000))
+        .map(|time| time.naive_utc())
+}
+
+/// Parses a decimal number and multiplies it by `unit`.
+pub(super) fn scale(text: &str, unit: i64) -> Option<i64> {
+    let (whole, fraction) = text.split_once(['.', ',']).unwrap_or((text, ""));
+    let whole = whole.parse::<i64>().ok()?.checked_mul(unit)?;
+    if fraction.is_empty() {
+        return Some(whole);
+    }
+    let fraction = is_digits(fraction).then(|| &fraction[..fraction.len().min(15)])?;
+    let divisor = 10_i128.pow(u32::try_from(fraction.len()).ok()?);
+    let part = i64::try_from(i128::from(unit) * fraction.parse::<i128>().ok()? / divisor).ok()?;
+    whole.checked_add(if text.starts_with('-') { -part } else { part })
+}

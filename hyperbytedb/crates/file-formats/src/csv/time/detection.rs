@@ -1,0 +1,298 @@
+//! Finds the format that reads all times of a file, and follows the order of these times.
+//!
+//! The format is only certain at the end of the file. Until then every remaining candidate follows the order in its own
+//! reading, which saves a pass. Usually the first row leaves a single candidate.
+
+use chrono::NaiveTime;
+
+use super::date::ends_like_period;
+use super::zone::{Instant, TimeError, Zone};
+use super::{Pattern, RepeatedHours, TimeFormat, parse_precision, plausible_coarse_unit};
+use crate::csv::error::Cell;
+use crate::csv::overwrites::Suspects;
+use crate::csv::row::RowBuffer;
+use crate::csv::series::hash;
+use crate::csv::table::Table;
+use crate::csv::{CsvError, CsvOptions};
+
+/// Parses the times of a file.
+pub struct TimeParser {
+    /// The format from the options, or the detected one.
+    format: TimeFormat,
+    is_from_options: bool,
+    /// The format of a `dateTime` column without a layout.
+    annotated_default: TimeFormat,
+}
+
+impl TimeParser {
+    /// The format that an annotation declares for a table, unless the options override it.
+    fn declared_format<'a>(&'a self, table: &'a Table) -> Option<&'a TimeFormat> {
+        match table.time_format().filter(|_| !self.is_from_options)? {
+            TimeFormat::DateOrUnix(_) => Some(&self.annotated_default),
+            format => Some(format),
+        }
+    }
+
+    pub fn parse(&self, row: &RowBuffer<'_>) -> Result<Instant, TimeError> {
+        self.declared_format(&row.table)
+            .unwrap_or(&self.format)
+            .parse(row.time(), row.zone)
+    }
+}
+
+/// What the times of a file look like in one format.
+#[derive(Default)]
+pub struct Timeline {
+    pub suspects: Suspects,
+    pub repeated_hours: RepeatedHours,
+    pub has_time_of_day: bool,
+    /// The first time with a zone abbreviation that does not fit.
+    abbreviation: Option<Cell>,
+    /// A hash of all times. Formats with the same digest read the file alike.
+    digest: u64,
+}
+
+impl Timeline {
+    fn record(&mut self, row: &RowBuffer<'_>, parsed: Result<Instant, TimeError>) {
+        self.digest = hash((self.digest, parsed));
+        match parsed {
+            Ok(instant) => {
+                self.suspects.observe(row.series.hash, instant);
+                if matches!(row.zone, Zone::Named(_)) {
+                    self.repeated_hours
+                        .observe(row.sequence(), row.record.line, instant);
+                }
+                self.has_time_of_day = self.has_time_of_day
+                    || row.zone.local(instant.earliest()).time() != NaiveTime::MIN;
+            }
+            Err(TimeError::Abbreviation) => {
+                self.abbreviation.get_or_insert_with(|| time_cell(row));
+            }
+            Err(TimeError::Unreadable | TimeError::Nonexistent) => {}
+        }
+    }
+}
+
+struct Candidate {
+    parser: TimeParser,
+    timeline: Timeline,
+    /// The current row in this format.
+    parsed: Result<Instant, TimeError>,
+    is_supported: bool,
+    /// The first time that the format can parse but that does not support it.
+    implausible: Option<Cell>,
+}
+
+pub struct TimeDetector {
+    candidates: Vec<Candidate>,
+    /// All formats that were candidates at the start.
+    formats: Vec<TimeFormat>,
+    has_precision: bool,
+    /// False if a pattern or the options say what the end of `06:00-06:15` is.
+    checks_periods: bool,
+    rows: u64,
+    supporting_rows: u64,
+    period_rows: u64,
+    first_period: Option<Cell>,
+    first_time: Option<Cell>,
+    first_disagreement: Option<Cell>,
+    /// The first time that only a format supports which other rows have ruled out.
+    first_contradiction: Option<Cell>,
+}
+
+impl TimeDetector {
+    pub fn new(options: &CsvOptions) -> Result<Self, CsvError> {
+        let unit = options
+            .precision
+            .as_deref()
+            .map(parse_precision)
+            .transpose()?;
+        let given = options
+            .time_format
+            .as_deref()
+            .map(TimeFormat::from_option)
+            .transpose()?;
+        if let (Some(TimeFormat::Unix(given)), Some(unit), Some(name)) =
+            (&given, unit, &options.precision)
+            && *given != unit
+        {
+            return Err(CsvError::option(
+                "precision",
+                name,
+                "--time-format names another unit",
+            ));
+        }
+        let formats = given.clone().map(|format| vec![format]).unwrap_or_else(|| {
+            let by_names = Pattern::from_column_names(options.time.iter().map(|name| name.trim()));
+            by_names
+                .map(TimeFormat::Pattern)
+                .into_iter()
+                .chain(TimeFormat::detectable(unit))
+                .collect()
+        });
+        let candidate = |format: &TimeFormat| Candidate {
+            parser: TimeParser {
+                format: format.clone(),
+                is_from_options: given.is_some(),
+                annotated_default: TimeFormat::DateOrUnix(unit.unwrap_or(1)),
+            },
+            timeline: Timeline::default(),
+            parsed: Err(TimeError::Unreadable),
+            is_supported: false,
+            implausible: None,
+        };
+        Ok(Self {
+            candidates: formats.iter().map(candidate).collect(),
+            formats,
+            has_precision: unit.is_some(),
+            checks_periods: !options.period_start && !matches!(given, Some(TimeFormat::Pattern(_))),
+            rows: 0,
+            supporting_rows: 0,
+            period_rows: 0,
+            first_period: None,
+            first_time: None,
+            first_disagreement: None,
+            first_contradiction: None,
+        })
+    }
+
+    /// Records the time of a row. Returns false if no candidate can read it.
+    pub fn observe(&mut self, row: &RowBuffer<'_>) -> Result<bool, CsvError> {
+        self.rows += 1;
+        self.first_time.get_or_insert_with(|| time_cell(row));
+        let declared = self.candidates[0].parser.declared_format(&row.table);
+        if !self.has_precision
+            && matches!(declared, Some(TimeFormat::DateOrUnix(_)))
+            && let Some(unit) = plausible_coarse_unit(row.time())
+        {
+            let choices = format!("--precision {unit} or --precision ns");
+            return Err(CsvError::AmbiguousTime {
+                column: row.table.time_name(),
+                cell: time_cell(row),
+                choices,
+            });
+        }
+        let is_declared = declared.is_some();
+        if self.checks_periods
+            && !matches!(declared, Some(TimeFormat::Pattern(_)))
+            && ends_like_period(row.time())
+        {
+            self.period_rows += 1;
+            self.first_period.get_or_insert_with(|| time_cell(row));
+        }
+        // All candidates read a declared time alike, so one stands for them until a table without a format comes.
+        let mut shared = None;
+        for candidate in &mut self.candidates {
+            let parser = &candidate.parser;
+            candidate.parsed = shared.unwrap_or_else(|| parser.parse(row));
+            shared = is_declared.then_some(candidate.parsed);
+            let is_trusted = is_declared
+                || parser.is_from_options
+                || self.has_precision && matches!(parser.format, TimeFormat::Unix(_));
+            candidate.is_supported = candidate.parsed != Err(TimeError::Unreadable)
+                && (is_trusted || parser.format.is_supported_by(row.time(), &candidate.parsed));
+        }
+        self.eliminate(row);
+        for candidate in &mut self.candidates {
+            candidate.timeline.record(row, candidate.parsed);
+        }
+        Ok(self
+            .candidates
+            .iter()
+            .any(|candidate| candidate.parsed != Err(TimeError::Unreadable)))
+    }
+
+    /// Drops the candidates that the row does not support. A row that supports none, such as a total, drops none.
+    fn eliminate(&mut self, row: &RowBuffer<'_>) {
+        if self
+            .candidates
+            .iter()
+            .any(|candidate| candidate.is_supported)
+        {
+            self.supporting_rows += 1;
+            self.candidates.retain(|candidate| candidate.is_supported);
+            if self
+                .candidates
+                .windows(2)
+                .any(|pair| pair[0].parsed != pair[1].parsed)
+            {
+                self.first_disagreement
+                    .get_or_insert_with(|| time_cell(row));
+            }
+            return;
+        }
+        for candidate in self
+            .candidates
+            .iter_mut()
+            .filter(|candidate| candidate.parsed.is_ok())
+        {
+            candidate.implausible.get_or_insert_with(|| time_cell(row));
+        }
+        let supports = |format: &TimeFormat| {
+            format.is_supported_by(row.time(), &format.parse(row.time(), row.zone))
+        };
+        if self.first_contradiction.is_none()
+            && row.table.time_format().is_none()
+            && self.formats.iter().any(supports)
+        {
+            self.first_contradiction = Some(time_cell(row));
+        }
+    }
+
+    /// Chooses the format. `column` is the name of the time column.
+    pub fn finish(mut self, column: String) -> Result<(TimeParser, Timeline), CsvError> {
+        if let Some(cell) = self
+            .first_period
+            .filter(|_| self.period_rows * 2 > self.rows)
+        {
+            return Err(CsvError::Period { column, cell });
+        }
+        let is_unknown = self.supporting_rows == 0
+            || self.candidates[0].parser.format == TimeFormat::CompactShortYear;
+        if let Some(cell) = self.first_time.filter(|_| is_unknown) {
+            return Err(CsvError::UnreadableTime { column, cell });
+        }
+        let disagree = self
+            .candidates
+            .windows(2)
+            .any(|pair| pair[0].timeline.digest != pair[1].timeline.digest);
+        if let Some(cell) = self.first_disagreement.filter(|_| disagree) {
+            let choice = |candidate: &Candidate| {
+                format!(
+                    "--time-format '{}'",
+                    candidate.parser.format.option_value(&cell.value)
+                )
+            };
+            let choices = self
+                .candidates
+                .iter()
+                .map(choice)
+                .collect::<Vec<String>>()
+                .join(" or ");
+            return Err(CsvError::AmbiguousTime {
+                column,
+                cell,
+                choices,
+            });
+        }
+        let Candidate {
+            parser,
+            mut timeline,
+            implausible,
+            ..
+        } = self.candidates.swap_remove(0);
+        // A counter that passes through the range of usual serial numbers is not a date.
+        let implausible = implausible.filter(|_| parser.format == TimeFormat::SpreadsheetDays);
+        if let Some(cell) = self.first_contradiction.or(implausible) {
+            return Err(CsvError::MixedTimes { column, cell });
+        }
+        match timeline.abbreviation.take() {
+            Some(cell) => Err(CsvError::ZoneAbbreviation { column, cell }),
+            None => Ok((parser, timeline)),
+        }
+    }
+}
+
+fn time_cell(row: &RowBuffer<'_>) -> Cell {
+    Cell::new(row.record.line, row.time())
+}

@@ -1,0 +1,276 @@
+//! Time patterns in the notations of `strftime`, of Java and spreadsheets, and of Go.
+//!
+//! All are translated to `strftime`, and chrono parses the items one by one. Three items are parsed here instead:
+//! chrono rejects the hour 24, reads `%f` as a count of nanoseconds so that `.5` is 5 ns, and skips `%Z`.
+
+use chrono::format::{Fixed, Item, Numeric, Parsed, StrftimeItems, parse_and_remainder};
+use chrono::{DateTime, NaiveDate};
+
+use super::date::{Scanner, TimeOfDay};
+use super::zone::{LocalTime, Zone, ZoneSuffix};
+
+const UNKNOWN: &str = "use s, ms, us, ns, days, dmy, mdy, ymd, or a pattern with a year, such as %d.%m.%Y %H:%M or dd.MM.yyyy HH:mm";
+
+/// The elements of Go's layouts. An element precedes those that it starts with.
+const GO_ELEMENTS: [(&str, &str); 28] = [
+    ("January", "%B"),
+    ("Jan", "%b"),
+    ("Monday", "%A"),
+    ("Mon", "%a"),
+    ("MST", "%Z"),
+    ("2006", "%Y"),
+    ("002", "%j"),
+    ("01", "%m"),
+    ("02", "%d"),
+    ("03", "%I"),
+    ("04", "%M"),
+    ("05", "%S"),
+    ("06", "%y"),
+    ("15", "%H"),
+    ("1", "%m"),
+    ("2", "%d"),
+    ("3", "%I"),
+    ("4", "%M"),
+    ("5", "%S"),
+    ("PM", "%p"),
+    ("pm", "%p"),
+    ("Z07:00", "%#z"),
+    ("Z0700", "%#z"),
+    ("Z07", "%#z"),
+    ("-07:00", "%#z"),
+    ("-0700", "%#z"),
+    ("-07", "%#z"),
+    ("%", "%%"),
+];
+
+/// A pattern in which every part takes effect.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Pattern(Vec<Item<'static>>);
+
+impl Pattern {
+    /// Parses a pattern such as `%d.%m.%Y` or `dd.MM.yyyy`. The error is the reason why it is invalid.
+    pub fn from_option(text: &str) -> Result<Self, &'static str> {
+        if text.contains('%') {
+            Self::from_strftime(&text.replace("'T'", "T").replace("'Z'", "Z"))
+        } else {
+            Self::from_strftime(&translate_letters(text))
+        }
+    }
+
+    /// Parses a layout of Go, such as `2006-01-02 15:04`.
+    pub fn from_go_layout(layout: &str) -> Result<Self, &'static str> {
+        Self::from_strftime(&translate_go_layout(layout))
+    }
+
+    /// The pattern for columns that are named after the parts of a time, such as `year,month,day,hour`.
+    pub fn from_column_names<'a>(names: impl Iterator<Item = &'a str>) -> Option<Self> {
+        let item = |name: &str| match name.to_lowercase().as_str() {
+            "year" => Some("%Y"),
+            "month" => Some("%m"),
+            "day" => Some("%d"),
+            "hour" => Some("%H"),
+            "minute" => Some("%M"),
+            "second" => Some("%S"),
+            _ => None,
+        };
+        let items: Vec<&str> = names.map(item).collect::<Option<_>>()?;
+        Self::from_strftime(&items.join(" ")).ok()
+    }
+
+    fn from_strftime(text: &str) -> Result<Self, &'static str> {
+        let pattern = Self(
+            StrftimeItems::new(text)
+                .parse_to_owned()
+                .map_err(|_| UNKNOWN)?,
+        );
+        pattern.check().map(|()| pattern)
+    }
+
+    /// Rejects a pattern in which a part could not take effect.
+    fn check(&self) -> Result<(), &'static str> {
+        use Numeric::{
+            Day, Hour, Hour12, IsoWeek, IsoYear, Minute, Month, Ordinal, Second, Timestamp, Year,
+            YearMod100,
+        };
+        let has = |parts: &[Numeric]| {
+            self.0
+                .iter()
+                .any(|item| matches!(item, Item::Numeric(part, _) if parts.contains(part)))
+        };
+        let has_fixed = |parts: &[Fixed]| {
+            self.0
+                .iter()
+                .any(|item| matches!(item, Item::Fixed(part) if parts.contains(part)))
+        };
+        let has_month = has(&[Month]) || has_fixed(&[Fixed::ShortMonthName, Fixed::LongMonthName]);
+        let has_week = has(&[IsoWeek, Numeric::WeekFromSun, Numeric::WeekFromMon]);
+        let has_half = has_fixed(&[Fixed::LowerAmPm, Fixed::UpperAmPm]);
+        let has_hour = has(&[Hour, Hour12]);
+        let has_year = has(&[Year, YearMod100, IsoYear, Numeric::IsoYearMod100]);
+        if has_fixed(&[Fixed::RFC3339, Fixed::RFC2822]) {
+            Ok(())
+        } else if has(&[Timestamp]) {
+            let has_more = has_year || has_month || has_hour || has(&[Day, Minute, Second]);
+            if has_more {
+                Err("%s is a whole time and cannot be combined with a date or a time of day")
+            } else {
+                Ok(())
+            }
+        } else if !has_year {
+            Err(UNKNOWN)
+        } else if has(&[Hour12]) && !has_half {
+            Err("a 12-hour clock needs AM or PM; add %p, or use %H for a 24-hour clock")
+        } else if (has(&[Minute]) || has_half) && !has_hour {
+            Err("the pattern has no hour; %m is the month and %M the minute")
+        } else if has(&[Second]) && !has(&[Minute]) {
+            Err("the pattern has seconds but no minute; %m is the month and %M the minute")
+        } else if has(&[Day]) && !has_month || has_hour && !has(&[Day, Ordinal]) && !has_week {
+            Err("the pattern lacks the month or the day")
+        } else {
+            Ok(())
+        }
+    }
+
+    pub fn parse<'a>(&self, text: &'a str) -> Option<LocalTime<'a>> {
+        let mut parsed = Parsed::new();
+        let mut scanner = Scanner(text);
+        let (mut ends_day, mut suffix) = (false, None);
+        for item in &self.0 {
+            match item {
+                Item::Numeric(Numeric::Hour, _) => {
+                    scanner.0 = scanner.0.trim_start();
+                    let hour = scanner.two_digits()?;
+                    ends_day = hour == 24;
+                    parsed
+                        .set_hour(if ends_day { 0 } else { hour.into() })
+                        .ok()?;
+                }
+                Item::Numeric(Numeric::Nanosecond, _) => {
+                    parsed.set_nanosecond(scanner.fraction()?.into()).ok()?
+                }
+                Item::Fixed(Fixed::TimezoneName) => {
+                    let name = scanner.take_while(|byte| {
+                        byte.is_ascii_alphanumeric() || b"/_+-:".contains(&byte)
+                    });
+                    suffix = Some(ZoneSuffix::parse(name)?);
+                }
+                _ => {
+                    scanner.0 =
+                        parse_and_remainder(&mut parsed, scanner.0, std::iter::once(item)).ok()?
+                }
+            }
+        }
+        if !scanner.0.is_empty() {
+            return None;
+        }
+        let nanosecond = parsed.nanosecond().unwrap_or(0);
+        if let Some(seconds) = parsed.timestamp() {
+            let utc = DateTime::from_timestamp(seconds, nanosecond)?.naive_utc();
+            return Some((utc, Some(ZoneSuffix::Zone(Zone::UTC))));
+        }
+        // Without seconds, the digits would be decimals of a minute or of an hour.
+        if nanosecond > 0 && parsed.second().is_none() {
+            return None;
+        }
+        let hour = parsed.hour_div_12().unwrap_or(0) * 12 + parsed.hour_mod_12().unwrap_or(0);
+        let time = TimeOfDay {
+            hour: if ends_day { 24 } else { hour },
+            minute: parsed.minute().unwrap_or(0),
+            second: parsed.second().unwrap_or(0),
+            nanosecond,
+        };
+        let offset = parsed
+            .offset()
+            .map(|east| ZoneSuffix::Zone(Zone::Fixed(east)));
+        Some((time.on(complete_date(parsed)?)?, offset.or(suffix)))
+    }
+}
+
+/// The date, or the first day if only a year, a quarter, a month or an ISO week is given.
+fn complete_date(mut parsed: Parsed) -> Option<NaiveDate> {
+    let has_week = parsed.week_from_mon().or(parsed.week_from_sun()).is_some();
+    if parsed.isoweek().is_some() {
+        if parsed.weekday().is_none() && parsed.day().is_none() {
+            parsed.set_weekday(chrono::Weekday::Mon).ok()?;
+        }
+    } else if parsed.day().is_none() && parsed.ordinal().is_none() && !has_week {
+        let month = parsed
+            .month()
+            .or(parsed.quarter().map(|quarter| quarter * 3 - 2));
+        parsed.set_month(month.unwrap_or(1).into()).ok()?;
+        parsed.set_day(1).ok()?;
+    }
+    parsed.to_naive_date().ok()
+}
+
+/// Translates a pattern such as `yyyy-MM-dd'T'HH:mm` to `strftime`.
+fn translate_letters(pattern: &str) -> String {
+    let unquoted = || pattern.split('\'').step_by(2);
+    let has_half = unquoted().any(|part| part.contains(['a', 'A']) || part.contains("tt"));
+    let mut out = String::new();
+    let mut previous = "";
+    for (index, mut rest) in pattern.split('\'').enumerate() {
+        if index % 2 == 1 {
+            out.push_str(if rest.is_empty() { "'" } else { rest });
+            continue;
+        }
+        while let Some(letter) = rest.chars().next() {
+            let (run, tail) = rest.split_at(rest.len() - rest.trim_start_matches(letter).len());
+            rest = tail;
+            let item = match (letter, run.len()) {
+                ('y' | 'Y', 4) => "%Y",
+                ('y' | 'Y', 2) => "%y",
+                ('M' | 'm', 3..) => "%B",
+                // Months and minutes are often written with the same letter.
+                ('m' | 'M', _) if matches!(previous, "%H" | "%I") => "%M",
+                ('m' | 'M', _) => "%m",
+                ('D', 3) => "%j",
+                ('E', _) | ('d', 3..) => "%A",
+                ('d' | 'D', _) => "%d",
+                ('h', _) if has_half => "%I",
+                ('H' | 'h', _) => "%H",
+                ('S' | 's' | 'f', _) if previous == "%S" => "%f",
+                ('s' | 'S', _) => "%S",
+                ('a' | 'A', _) | ('t', 2) => "%p",
+                ('X' | 'Z', _) => "%#z",
+                ('z', _) => "%Z",
+                _ => {
+                    out.push_str(run);
+                    continue;
+                }
+            };
+            out.push_str(item);
+            previous = item;
+        }
+    }
+    out
+}
+
+fn translate_go_layout(mut layout: &str) -> String {
+    let mut out = String::new();
+    while let Some(letter) = layout.chars().next() {
+        // `_2` is a day padded with a space, but `_2006` is an underscore before a year.
+        if layout.starts_with("_2") && !layout.starts_with("_2006") {
+            layout = &layout[1..];
+        }
+        let Some((element, item)) = GO_ELEMENTS
+            .iter()
+            .find(|(element, _)| layout.starts_with(element))
+        else {
+            out.push(letter);
+            layout = &layout[letter.len_utf8()..];
+            continue;
+        };
+        out.push_str(item);
+        layout = &layout[element.len()..];
+        if *item == "%S" {
+            // Go accepts decimals after the seconds even if the layout has none.
+            let is_comma = layout.starts_with(",0") || layout.starts_with(",9");
+            if is_comma || layout.starts_with(".0") || layout.starts_with(".9") {
+                layout = layout[1..].trim_start_matches(['0', '9']);
+            }
+            out.push_str(if is_comma { ",%f" } else { "%.f" });
+        }
+    }
+    out
+}

@@ -1,0 +1,244 @@
+//! Converts the text of a cell to the value of a field.
+
+use points::FieldType;
+use points::line_protocol::FieldValue;
+
+use super::number::{DecimalMark, from_accounting, parse_float, parse_integer};
+use super::time::{DAY, HOUR, SECOND, scale};
+
+/// How the cells of a column are written.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) enum Syntax {
+    /// The type is inferred from all values of the field.
+    #[default]
+    Inferred,
+    /// Like `Inferred`, but a cell may state its type as in line protocol: `5i`, `5u`, `t`, `"text"`.
+    LineProtocol,
+    String,
+    Number(FieldType, NumberFormat),
+    /// The texts for true and for false. An empty list stands for all other texts; two stand for the usual words.
+    Boolean(Vec<String>, Vec<String>),
+    /// A duration such as `1h30m`, which is stored in nanoseconds.
+    Duration,
+}
+
+/// The format of an annotated number, such as the `,.` of `double:,.`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct NumberFormat {
+    /// The decimal separator, followed by the characters to ignore.
+    pub(super) separators: String,
+    /// An integer may not even have a fraction of zeros.
+    pub(super) is_strict: bool,
+}
+
+/// The notation of the numbers in a file.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Notation {
+    pub(super) mark: DecimalMark,
+    pub(super) accounting: bool,
+}
+
+/// A parsed cell; `None` for NaN, which cannot be stored. The error describes the expected value.
+pub(super) type ParsedValue<'a> = Result<Option<FieldValue<'a>>, &'static str>;
+
+impl Syntax {
+    /// Returns true if this cell is read by the type that is inferred for its field.
+    pub(super) fn is_inferred(&self, text: &str) -> bool {
+        match self {
+            Self::Inferred => true,
+            Self::LineProtocol => parse_literal(text).is_none(),
+            _ => false,
+        }
+    }
+
+    /// Parses a cell. `field_type` is the type from the options, or the inferred one.
+    pub(super) fn parse<'a>(
+        &self,
+        text: &'a str,
+        field_type: Option<FieldType>,
+        notation: Notation,
+    ) -> ParsedValue<'a> {
+        let as_type = |default| parse_as(text, field_type.unwrap_or(default), notation);
+        match self {
+            // A field has no inferred type if all of its values are NaN.
+            Self::Inferred => as_type(FieldType::Float),
+            Self::String => as_type(FieldType::String),
+            Self::LineProtocol => parse_literal(text)
+                .map_or_else(|| as_type(FieldType::Float), |value| Ok(Some(value))),
+            Self::Number(..) | Self::Boolean(..) | Self::Duration
+                if field_type == Some(FieldType::String) =>
+            {
+                Ok(Some(FieldValue::String(text)))
+            }
+            Self::Number(declared, format) => {
+                format.parse(text.trim(), field_type.unwrap_or(*declared), notation)
+            }
+            Self::Boolean(truthy, falsy)
+                if field_type.is_none_or(|given| given == FieldType::Boolean) =>
+            {
+                let value = parse_declared_boolean(text.trim(), truthy, falsy);
+                value
+                    .map(|value| Some(FieldValue::Boolean(value)))
+                    .ok_or("a boolean")
+            }
+            Self::Boolean(..) => as_type(FieldType::Boolean),
+            Self::Duration => {
+                let nanoseconds = parse_duration(text.trim()).ok_or("a duration")?.to_string();
+                parse_number(
+                    &nanoseconds,
+                    field_type.unwrap_or(FieldType::Integer),
+                    notation.mark,
+                )
+            }
+        }
+    }
+}
+
+impl NumberFormat {
+    fn parse(&self, text: &str, field_type: FieldType, notation: Notation) -> ParsedValue<'static> {
+        let default = match notation.mark {
+            DecimalMark::Point => ". _",
+            DecimalMark::Comma => ", _",
+        };
+        let separators = if self.separators.is_empty() {
+            default
+        } else {
+            &self.separators
+        };
+        let mut separators = separators.chars();
+        let (mark, ignored) = (separators.next().unwrap_or('.'), separators.as_str());
+        let mut plain = String::with_capacity(text.len());
+        for letter in text.chars().filter(|letter| !ignored.contains(*letter)) {
+            match letter {
+                _ if letter == mark && self.is_strict => return Err("an integer"),
+                _ if letter == mark => plain.push('.'),
+                '.' | ',' => return Err("a number in the format of its column"),
+                _ => plain.push(letter),
+            }
+        }
+        let negative = notation
+            .accounting
+            .then(|| from_accounting(&plain))
+            .flatten();
+        parse_number(&negative.unwrap_or(plain), field_type, DecimalMark::Point)
+    }
+}
+
+fn parse_as(text: &str, field_type: FieldType, notation: Notation) -> ParsedValue<'_> {
+    if field_type == FieldType::String {
+        return Ok(Some(FieldValue::String(text)));
+    }
+    let text = text.trim();
+    let negative = notation.accounting.then(|| from_accounting(text)).flatten();
+    parse_number(
+        negative.as_deref().unwrap_or(text),
+        field_type,
+        notation.mark,
+    )
+}
+
+/// Parses any type but a string.
+fn parse_number(text: &str, field_type: FieldType, mark: DecimalMark) -> ParsedValue<'static> {
+    if is_nan(text) {
+        return Ok(None);
+    }
+    let integer = || parse_integer(text, mark);
+    let value = match field_type {
+        FieldType::Float | FieldType::String => parse_float(text, mark)
+            .map(FieldValue::Float)
+            .ok_or("a finite number"),
+        FieldType::Integer => integer()
+            .and_then(|value| value.try_into().ok())
+            .map(FieldValue::Integer)
+            .ok_or("a 64-bit integer"),
+        FieldType::Unsigned => integer()
+            .and_then(|value| value.try_into().ok())
+            .map(FieldValue::Unsigned)
+            .ok_or("an unsigned 64-bit integer"),
+        FieldType::Boolean => parse_declared_boolean(text, &[], &[])
+            .map(FieldValue::Boolean)
+            .ok_or("a boolean"),
+    };
+    value.map(Some)
+}
+
+/// Returns true for the texts that programs write for NaN. In a field of strings, they are ordinary strings.
+pub(super) fn is_nan(text: &str) -> bool {
+    text.eq_ignore_ascii_case("nan")
+}
+
+/// Returns true for a text that is a boolean even if its column is not declared as one.
+pub(super) fn is_boolean(text: &str) -> bool {
+    matches!(text, "true" | "True" | "TRUE" | "false" | "False" | "FALSE")
+}
+
+fn parse_declared_boolean(text: &str, truthy: &[String], falsy: &[String]) -> Option<bool> {
+    let is_in = |words: &[String]| words.iter().any(|word| word == text);
+    let is_any = |words: [&str; 5]| words.iter().any(|word| word.eq_ignore_ascii_case(text));
+    match (truthy.is_empty(), falsy.is_empty()) {
+        (true, true) if is_any(["true", "t", "yes", "y", "1"]) => Some(true),
+        (true, true) => is_any(["false", "f", "no", "n", "0"]).then_some(false),
+        _ if is_in(falsy) => Some(false),
+        _ if is_in(truthy) => Some(true),
+        (true, false) => Some(true),
+        (false, true) => Some(false),
+        (false, false) => None,
+    }
+}
+
+/// Parses the line protocol values that inference would mistake for text.
+fn parse_literal(text: &str) -> Option<FieldValue<'_>> {
+    match text {
+        "t" | "T" => return Some(FieldValue::Boolean(true)),
+        "f" | "F" => return Some(FieldValue::Boolean(false)),
+        _ => {}
+    }
+    if let Some(digits) = text.strip_suffix('i') {
+        return digits.parse().ok().map(FieldValue::Integer);
+    }
+    if let Some(digits) = text.strip_suffix('u') {
+        return digits.parse().ok().map(FieldValue::Unsigned);
+    }
+    text.strip_prefix('"')?
+        .strip_suffix('"')
+        .map(FieldValue::String)
+}
+
+/// Removes the escapes from a string literal of line protocol; `None` if the text is none or has none.
+pub(super) fn unescape_literal(text: &str) -> Option<String> {
+    let content = text.strip_prefix('"')?.strip_suffix('"')?;
+    let parts = content.split("\\\\").map(|part| part.replace("\\\"", "\""));
+    content
+        .contains('\\')
+        .then(|| format!("\"{}\"", parts.collect::<Vec<_>>().join("\\")))
+}
+
+/// Parses a duration as Go and Flux write it, or a number of nanoseconds.
+fn parse_duration(text: &str) -> Option<i64> {
+    if let Ok(nanoseconds) = text.parse() {
+        return Some(nanoseconds);
+    }
+    let mut rest = text.strip_prefix(['-', '+']).unwrap_or(text);
+    let is_numeric = |letter: char| letter.is_ascii_digit() || letter == '.';
+    let mut total = 0_i64;
+    loop {
+        let (number, tail) = rest.split_at(rest.find(|letter| !is_numeric(letter))?);
+        let (unit, tail) = tail.split_at(tail.find(is_numeric).unwrap_or(tail.len()));
+        let unit = match unit {
+            "ns" => 1,
+            "us" | "\u{b5}s" | "\u{3bc}s" => 1000,
+            "ms" => 1_000_000,
+            "s" => SECOND,
+            "m" => 60 * SECOND,
+            "h" => HOUR,
+            "d" => DAY,
+            "w" => 7 * DAY,
+            _ => return None,
+        };
+        total = total.checked_add(scale(number, unit)?)?;
+        rest = tail;
+        if rest.is_empty() {
+            return Some(if text.starts_with('-') { -total } else { total });
+        }
+    }
+}
