@@ -43,7 +43,7 @@ export function Import({ source, target }: { source: Source; target: { db: strin
   // The node has seen that it is a table.
   useEffect(() => {
     if (options.csv !== 'true' && /--(csv|measurement|time|tags)\b/.test(question?.message ?? ''))
-       change({ ...options, csv: 'true' })
+      change({ ...options, csv: 'true' })
   }, [question])
   const write = async () => {
     begin()
@@ -93,8 +93,10 @@ function Outcome({ answer, point, db }: Written & { db: string }) {
     <div role="status">
       <p class={`verdict ${answer.refused || csv?.conflicts ? 'doubtful' : 'good'}`}>
         {csv?.exact === false && 'At most '}
-        {counted(csv?.points ?? answer.written, 'point')} written{!!csv?.replaced && `, ${count(csv.replaced)} replaced`}{answer.refused > 0 && `, ${counted(answer.refused, 'line')} refused`}
-        . {measurement && <a href={link('query', { db, range: 'all', q: latestPoints(measurement) })}>Look at them</a>}
+        {counted(csv?.points ?? answer.written, 'point')} written
+        {!!csv?.replaced && `, ${count(csv.replaced)} replaced`}
+        {answer.refused > 0 && `, ${counted(answer.refused, 'line')} refused`}.{' '}
+        {measurement && <a href={link('query', { db, range: 'all', q: latestPoints(measurement) })}>Look at them</a>}
       </p>
       <Warnings {...answer} />
       <Refused {...answer} />

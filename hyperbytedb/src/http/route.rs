@@ -329,7 +329,8 @@ with `id` and `file` returns a file, `DELETE` with `id` ends it.",
         returns_points: true,
         about: "Returns the points of `db` as line protocol, with the statements that create the database. `rp`, \
 `measurement`, `start` and `end` (RFC 3339) choose, `lponly=true` leaves the statements out. `format=parquet` returns one \
-measurement as a Parquet file, `format=days` lists the days that have points.",
+measurement as a Parquet file; with `partitioned=true` its columns are named as in [a copy](outgrow.md#column-names). \
+`format=days` lists the days that have points, and the columns of each measurement.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/export?db=home&measurement=weather""#,
         ..Route::for_admins("/api/v1/export", "GET", Action::Export)
     },

@@ -105,6 +105,8 @@ pub enum CsvError {
     UnknownPlaceholder { name: String, columns: String },
     #[error("the table has a column _field but none called _value")]
     NoValueColumn,
+    #[error("the rows above the header in line {line} look like data; import them from a file of their own, or skip them with --skip-rows {}", line - 1)]
+    DataAboveHeader { line: u64 },
     #[error("use --measurement to name the measurement")]
     NoMeasurement,
     #[error(

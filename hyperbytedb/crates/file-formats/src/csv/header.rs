@@ -1,5 +1,6 @@
 //! Finds the delimiter and the header at the start of a file.
 
+use super::number::NumberShape;
 use super::record::{Record, RecordReader};
 use super::table::{find_column, is_time_name, unique_names};
 use super::{CsvError, CsvOptions, Dialect};
@@ -82,6 +83,11 @@ impl Layout {
         let Some((sample, header)) = headers.max_by_key(|(_, header)| header.width()) else {
             return Err(missing_header(&samples, options));
         };
+        if sample.has_data_above(header.line) {
+            return Err(CsvError::DataAboveHeader {
+                line: skipped_lines + header.line,
+            });
+        }
         Ok(Self {
             delimiter: sample.delimiter,
             skipped_lines: skipped_lines + header.line - 1,
@@ -111,6 +117,20 @@ impl Sample {
         rows.next()
             .filter(|row| !row.has_stray_quote)
             .map_or(0, Record::len)
+    }
+
+    /// Returns true if two successive rows above a line each have a time and a number. Titles and metadata rarely do.
+    fn has_data_above(&self, line: u64) -> bool {
+        let is_data = |row: &Record| {
+            let is_number = |cell: &&str| NumberShape::detect(cell).is_some() && cell.len() < 10;
+            let is_time = |cell: &str| {
+                cell.len() >= 8
+                    && cell.starts_with(|first: char| first.is_ascii_digit())
+                    && !is_number(&cell)
+            };
+            row.line < line && row.cells().any(is_time) && row.cells().any(|cell| is_number(&cell))
+        };
+        self.rows.windows(2).any(|pair| pair.iter().all(is_data))
     }
 
     /// The first row that names the time column and has data below it. A title such as `Date,2026-01-31` also names

@@ -41,6 +41,8 @@ impl Notes {
 #[derive(Default)]
 struct TableState {
     header: Vec<String>,
+    /// The number of columns up to the last one with a name. Many programs end each row with a delimiter.
+    named_width: usize,
     unit_rows: Vec<Vec<String>>,
     /// The columns whose note is due when they first have a value.
     pending_notes: Vec<usize>,
@@ -170,11 +172,9 @@ impl<'a, R: BufRead> RowReader<'a, R> {
         let cells = || record.cells().take(record.width()).map(str::trim);
         if !self.expects_header {
             let repeats = |names: &Vec<String>| {
-                let width = names
+                cells().eq(without_trailing_blanks(names)
                     .iter()
-                    .rposition(|name| !name.is_empty())
-                    .map_or(0, |last| last + 1);
-                cells().eq(names[..width].iter().map(|name| name.trim()))
+                    .map(|name| name.trim()))
             };
             if repeats(&self.state.header) || self.state.unit_rows.iter().any(repeats) {
                 return Ok(true);
@@ -198,7 +198,7 @@ impl<'a, R: BufRead> RowReader<'a, R> {
                 cell.trim().to_string()
             }
         };
-        self.start_table(record.cells().take(record.width()).map(name).collect())?;
+        self.start_table(record.cells().map(name).collect())?;
         Ok(true)
     }
 
@@ -254,6 +254,7 @@ impl<'a, R: BufRead> RowReader<'a, R> {
             };
         let noted = (0..table.columns.len()).filter(|index| table.columns[*index].note.is_some());
         self.state = TableState {
+            named_width: without_trailing_blanks(&header).len(),
             header,
             pending_notes: noted.collect(),
             ..TableState::default()
@@ -269,11 +270,12 @@ impl<'a, R: BufRead> RowReader<'a, R> {
 
     fn classify(&mut self) -> Result<RowKind, CsvError> {
         let record = &self.row.record;
-        let (line, cells, columns) = (record.line, record.width(), self.row.table.width);
-        let is_short = record.len() < columns;
+        let (line, width) = (record.line, record.width());
+        let (cells, columns) = (record.len(), self.row.table.width);
+        let is_short = cells < self.state.named_width;
         let broken = if record.has_stray_quote {
             Some(RowError::StrayQuote)
-        } else if cells > columns {
+        } else if cells > columns && width > self.state.named_width {
             Some(RowError::TooManyCells { cells, columns })
         } else if is_short
             && !record.is_terminated
@@ -286,7 +288,7 @@ impl<'a, R: BufRead> RowReader<'a, R> {
         };
         let prepared = self.row.prepare()?;
         if !self.row.time().bytes().any(|byte| byte.is_ascii_digit()) {
-            if self.read_names(cells) {
+            if self.read_names(width) {
                 return Ok(RowKind::Units);
             }
         } else if let Some(line) = self.state.possible_header {
@@ -340,4 +342,9 @@ impl<'a, R: BufRead> RowReader<'a, R> {
             due.map(|note| self.notes.add(note.clone())).is_none()
         });
     }
+}
+
+fn without_trailing_blanks(names: &[String]) -> &[String] {
+    let last = names.iter().rposition(|name| !name.is_empty());
+    &names[..last.map_or(0, |last| last + 1)]
 }

@@ -17,6 +17,9 @@ const TIME_NAMES: [&str; 6] = [
     "_time",
 ];
 
+const NAMELESS_NOTE: &str = "a column without a name is stored under its position, such as column_1; use --columns to name or skip it";
+const REPEATED_NOTE: &str = "several columns have the same name; the later ones are stored with the suffixes _2, _3 and so on";
+
 /// The part of a point that a column holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
@@ -200,11 +203,7 @@ fn rename(columns: &mut [Column]) -> Vec<String> {
     for (index, column) in columns.iter_mut().enumerate() {
         if column.name.is_empty() && column.role == Role::Field {
             column.name = nameless(index);
-            column.note = Some(format!(
-                "column {} has no name and is stored as {:?}; use --columns to name or skip it",
-                index + 1,
-                column.name
-            ));
+            column.note = Some(NAMELESS_NOTE.to_string());
         }
     }
     let mut order: Vec<usize> = (0..columns.len()).collect();
@@ -212,12 +211,13 @@ fn rename(columns: &mut [Column]) -> Vec<String> {
     let names = unique_names(order.iter().map(|index| columns[*index].name.as_str()));
     for (index, name) in order.into_iter().zip(names) {
         let column = &mut columns[index];
-        if column.role != Role::Skipped && !column.name.is_empty() && column.name != name {
-            column.note = Some(format!(
-                "column {} is stored as {name:?} instead of {:?}",
-                index + 1,
-                column.name
-            ));
+        // A line break in a name needs no note.
+        if column.role != Role::Skipped
+            && !column.name.is_empty()
+            && name != column.name
+            && name.starts_with(&column.name)
+        {
+            column.note = Some(REPEATED_NOTE.to_string());
         }
         column.name = name;
     }

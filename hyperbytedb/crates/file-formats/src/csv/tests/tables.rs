@@ -56,7 +56,11 @@ fn ambiguous_file_is_refused_with_the_option_that_settles_it() {
         ("date,time,v\n2026-01-31,12:00,1\n", "date, time, v"),
         (
             "Time,Value,Time,Value\n2026-01-31,1,2026-02-01,2\n",
-            "--time",
+            "several columns",
+        ),
+        (
+            "when,v\n2026-01-29,1\n2026-01-30,2\ntime,v\n2026-01-31,3\n",
+            "--skip-rows 3",
         ),
         (
             "time,v\n2026-01-30,\"a\n2026-01-31,b\n",
@@ -183,7 +187,13 @@ fn repeated_and_empty_names_lose_no_value() {
         result.lines,
         format!("m column_1=0,Value=1,Value_3=2,Value_2=3,a\\ b=4 {NOON}\n")
     );
-    assert_eq!(result.notes.len(), 3, "{result:?}");
+    assert_eq!(result.notes.len(), 2, "{result:?}");
+    let result = import(
+        "time,v,\n2026-01-31 12:00,1,2\n2026-01-31 13:00,1,5,\n",
+        &options(""),
+    );
+    assert_eq!(result.lines, format!("m v=1,column_3=2 {NOON}\n"));
+    assert!(result.rejected[0].contains("4 cells"), "{result:?}");
 }
 
 #[test]
