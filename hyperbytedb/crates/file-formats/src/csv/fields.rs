@@ -79,7 +79,8 @@ impl Field {
             Some(NumberShape::Groups(_)) => &mut self.groups,
             None if is_nan(text) => return,
             None if is_boolean(text) => &mut self.boolean,
-            None if text.bytes().any(|byte| byte.is_ascii_digit()) => &mut self.other_text,
+            // `#DIV/0!` is an error of a spreadsheet.
+            None if text.contains(char::is_numeric) && text != "#DIV/0!" => &mut self.other_text,
             None => &mut self.word,
         };
         example.get_or_insert_with(|| Cell::new(line, text));
