@@ -108,6 +108,7 @@ enum ConfigCommand {
 fn parse() -> Arguments {
     let matches = Arguments::command().try_get_matches();
     let matches = matches.unwrap_or_else(|error| without_secrets(error).exit());
+    check_restore_target(&matches).unwrap_or_else(|error| error.exit());
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let config = arguments.config.as_deref();
     let config = config.filter(|_| asks_default_node(&matches));
@@ -117,6 +118,24 @@ fn parse() -> Arguments {
     };
     let matches = asking(health::address_of(&config)).get_matches();
     Arguments::from_arg_matches(&matches).unwrap_or(arguments)
+}
+
+/// Refuses options for a running node in a restore that fills local directories. Clap's `requires` would also refuse
+/// `HYPERBYTEDB_URL`, which is often set for other commands.
+fn check_restore_target(matches: &ArgMatches) -> Result<(), clap::Error> {
+    let restore = matches.subcommand_matches("restore");
+    let Some(restore) = restore.filter(|restore| !restore.contains_id("database")) else {
+        return Ok(());
+    };
+    let mut options = ["url", "user", "password_file", "unix_socket", "ca"].into_iter();
+    let given = options.find(|id| restore.value_source(id) == Some(ValueSource::CommandLine));
+    given.map_or(Ok(()), |id| {
+        let message = format!(
+            "--{} needs --db: without it, restore fills the directories of --config and contacts no node\n",
+            id.replace('_', "-")
+        );
+        Err(clap::Error::raw(clap::error::ErrorKind::MissingRequiredArgument, message))
+    })
 }
 
 /// Redacts the arguments and variables that an error of the command line quotes.

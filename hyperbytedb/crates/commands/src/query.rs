@@ -7,6 +7,8 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use console::Term;
 use file_formats::csv::format_series;
+use influxql::ast::Statement;
+use influxql::parse_query;
 use serde_json::Value;
 
 use super::chart::{LINES_MAX, Line, draw};
@@ -27,7 +29,7 @@ pub struct Query {
     /// Database to query
     #[arg(long, short, visible_alias = "db")]
     database: Option<String>,
-    /// Retention policy of measurements that name none (default: the database's default policy)
+    /// Retention policy of measurements that name none, only for SELECT (default: the database's default policy)
     #[arg(long = "rp", visible_alias = "retention-policy", value_name = "POLICY")]
     policy: Option<String>,
     /// Print times as numbers in this unit: ns, u, ms, s, m or h
@@ -75,6 +77,9 @@ fn ask(query: &Query) -> Result<Option<String>, ConnectionError> {
             text
         }
     };
+    if query.policy.is_some() {
+        check_policy_applies(&text).map_err(ConnectionError::Refused)?;
+    }
     let mut form = format!("q={}", encode_parameter(&text));
     let epoch = match query.output {
         Some(Output::Chart) => &Some("ms".to_string()),
@@ -124,6 +129,26 @@ fn ask(query: &Query) -> Result<Option<String>, ConnectionError> {
     }
     let error = results.filter_map(|result| result["error"].as_str()).next();
     Ok(error.map(str::to_string))
+}
+
+/// Refuses statements for which the node ignores `rp`, as InfluxDB does: a `DELETE` would affect every policy.
+fn check_policy_applies(text: &str) -> Result<(), String> {
+    let parsed = parse_query(text).map_err(|error| format!("error parsing query: {error}"))?;
+    let reads_policy = |statement: &Statement| {
+        matches!(statement, Statement::Select(_) | Statement::Explain { .. })
+    };
+    let Some(index) = parsed
+        .statements
+        .iter()
+        .position(|statement| !reads_policy(statement))
+    else {
+        return Ok(());
+    };
+    Err(format!(
+        "--rp applies only to SELECT and EXPLAIN, and statement {} is neither, so nothing was run. Leave it out, and \
+         write POLICY.MEASUREMENT where the statement allows that; DELETE and DROP SERIES affect all policies",
+        index + 1
+    ))
 }
 
 /// The first numeric columns.
