@@ -63,20 +63,26 @@ fn document(listed: &FileList, data_dir: &Path) -> Value {
     })
 }
 
-/// The contents of each column except `time`.
+/// The contents of each column except `time`. A column that some files lack is `optional`.
 fn columns(files: &[FileEntry]) -> Vec<Value> {
     let mut columns = BTreeMap::new();
+    let mut add = |name: String, described: Value| {
+        columns.entry(name).or_insert((described, 0)).1 += 1;
+    };
     for file in files {
         for key in &file.tag_keys {
-            columns.insert(file.tag_column(key), json!({ "tag": key }));
+            add(file.tag_column(key), json!({ "tag": key }));
         }
         for column in &file.columns {
             let kind = column.field_type.to_string();
             let described = json!({ "field": column.name, "type": kind });
-            columns.insert(column.physical.clone(), described);
+            add(column.physical.clone(), described);
         }
     }
-    let named = columns.into_iter().map(|(name, mut described)| {
+    let named = columns.into_iter().map(|(name, (mut described, count))| {
+        if count < files.len() {
+            described["optional"] = true.into();
+        }
         described["column"] = name.into();
         described
     });

@@ -1,5 +1,6 @@
 //! `hyperbytedb files`: lists the data files of a measurement for programs that read them directly.
 
+use std::collections::HashMap;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -87,6 +88,14 @@ pub fn run(files: &Files) -> ExitCode {
         Ok(within) => within,
         Err(error) => return fail(&error),
     };
+    if files.format == Format::Duckdb
+        && let Some((one, other)) = confusable_columns(&listed)
+    {
+        return fail(&format!(
+            "DuckDB would mix up the columns {one} and {other}, whose names differ only in case; choose another \
+             --format, or read a copy made with `hyperbytedb export --parquet`"
+        ));
+    }
     match reading(&listed, files.format, files.root.as_deref(), within) {
         Some(text) => print(&text),
         None => return fail(&"there are no files yet"),
@@ -100,8 +109,70 @@ pub fn run(files: &Files) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Times in microseconds since 1970: the start (inclusive) and the end (exclusive).
-type Bounds = (Option<i64>, Option<i64>);
+/// The times that a statement selects, in microseconds since 1970.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct Bounds {
+    first: Option<i64>,
+    /// Inclusive, but without the nanoseconds after it.
+    last: Option<i64>,
+    /// Exclusive.
+    until: Option<i64>,
+}
+
+/// The columns that some of the files lack.
+fn optional_columns(listed: &Value) -> impl Iterator<Item = &Value> {
+    let columns = listed["columns"].as_array().into_iter().flatten();
+    columns.filter(|column| column["optional"] == true)
+}
+
+/// Two columns that DuckDB takes for one: it tells such names apart only by their order within a file.
+fn confusable_columns(listed: &Value) -> Option<(&str, &str)> {
+    let mut by_lowercase: HashMap<String, Vec<&str>> = HashMap::new();
+    let columns = listed["columns"].as_array().into_iter().flatten();
+    for name in columns.filter_map(|column| column["column"].as_str()) {
+        by_lowercase
+            .entry(name.to_lowercase())
+            .or_default()
+            .push(name);
+    }
+    optional_columns(listed).find_map(|column| {
+        match by_lowercase.get(&column["column"].as_str()?.to_lowercase())?[..] {
+            [one, other, ..] => Some((one, other)),
+            _ => None,
+        }
+    })
+}
+
+/// The code that gives a tag the value `''` in the rows of files without its column, as other files do for series
+/// without the tag. It follows `SELECT *`, or the Python expression.
+fn fill_missing_tags(listed: &Value, format: Format) -> String {
+    let tags = optional_columns(listed).filter(|column| column["tag"].is_string());
+    let names = tags.filter_map(|column| column["column"].as_str());
+    let parts = names.map(|name| match format {
+        Format::Duckdb => {
+            let name = format!("\"{}\"", name.replace('"', "\"\""));
+            format!("coalesce({name}, '') AS {name}")
+        }
+        Format::Clickhouse => {
+            let name = format!("`{}`", name.replace('\\', "\\\\").replace('`', "\\`"));
+            format!("ifNull({name}, '') AS {name}")
+        }
+        Format::Spark => Value::from(format!("`{}`", name.replace('`', "``"))).to_string(),
+        Format::Polars | Format::Json => {
+            format!(
+                "pl.col({}).cast(pl.String).fill_null(\"\")",
+                Value::from(name)
+            )
+        }
+    });
+    let parts = parts.collect::<Vec<_>>().join(", ");
+    match format {
+        _ if parts.is_empty() => parts,
+        Format::Duckdb | Format::Clickhouse => format!(" REPLACE ({parts})"),
+        Format::Spark => format!(".fillna(\"\", [{parts}])"),
+        Format::Polars | Format::Json => format!(".with_columns({parts})"),
+    }
+}
 
 fn nanoseconds(text: &str) -> Option<i64> {
     let time: DateTime<Utc> = text.parse().ok()?;
@@ -122,22 +193,21 @@ fn bounds(listed: &Value, asked: &Files) -> Result<Bounds, String> {
         }
     };
     let start = given("start", asked.start.as_ref())?;
-    let end = given("end", asked.end.as_ref())?.map(|last| last + 1);
+    let last = given("end", asked.end.as_ref())?;
+    if start.zip(last).is_some_and(|(start, last)| start > last) {
+        return Err("--start: is after --end".to_string());
+    }
     let cutoff = told("cutoff").map(|ns| ns.div_euclid(1000) + 1);
     let until = told("exact_until").map(|ns| ns.div_euclid(1000));
-    Ok((
-        start.into_iter().chain(cutoff).max(),
-        end.into_iter().chain(until).min(),
-    ))
+    Ok(Bounds {
+        first: start.into_iter().chain(cutoff).max(),
+        last,
+        until,
+    })
 }
 
 /// The code with which another program reads the files; `None` if there are none.
-fn reading(
-    listed: &Value,
-    format: Format,
-    root: Option<&str>,
-    (from, until): Bounds,
-) -> Option<String> {
+fn reading(listed: &Value, format: Format, root: Option<&str>, bounds: Bounds) -> Option<String> {
     let root = root.or(listed["data_dir"].as_str())?.trim_end_matches('/');
     let files = listed["files"].as_array()?.iter();
     let paths: Vec<&str> = files.filter_map(|file| file["path"].as_str()).collect();
@@ -152,15 +222,20 @@ fn reading(
     let python_list = || list(&|path| Value::from(path).to_string());
     // Each program has its own syntax for times.
     let within = |time: &dyn Fn(i64) -> String, column: &str, and: &str| {
-        let from = from.map(|us| format!("{column} >= {}", time(us)));
-        let until = until.map(|us| format!("{column} < {}", time(us)));
-        let both: Vec<String> = from.into_iter().chain(until).collect();
-        both.join(and)
+        let limits = [
+            (">=", bounds.first),
+            ("<=", bounds.last),
+            ("<", bounds.until),
+        ];
+        let limits = limits.into_iter();
+        let limits = limits.filter_map(|(sign, us)| Some(format!("{column} {sign} {}", time(us?))));
+        limits.collect::<Vec<_>>().join(and)
     };
     let condition = |text: String| match text.is_empty() {
         true => text,
         false => format!("\nWHERE {text}"),
     };
+    let fill = fill_missing_tags(listed, format);
     Some(match format {
         Format::Json => return None,
         Format::Spark => {
@@ -175,7 +250,7 @@ fn reading(
             format!(
                 "spark.conf.set(\"spark.sql.legacy.parquet.nanosAsLong\", \"true\") or \\\n\
                  spark.conf.set(\"spark.sql.parquet.enableVectorizedReader\", \"false\") or \\\n\
-                 spark.read.option(\"mergeSchema\", \"true\").parquet(\n  {files}){within}\n"
+                 spark.read.option(\"mergeSchema\", \"true\").parquet(\n  {files}){within}{fill}\n"
             )
         }
         Format::Duckdb => {
@@ -187,7 +262,9 @@ fn reading(
             };
             let within = condition(within(&time, "time", " AND "));
             let files = list(&|path| format!("'{}'", path.replace('\'', "''")));
-            format!("SELECT * FROM read_parquet([\n  {files}], union_by_name = true){within};\n")
+            format!(
+                "SELECT *{fill} FROM read_parquet([\n  {files}], union_by_name = true){within};\n"
+            )
         }
         Format::Clickhouse => {
             let time = |us: i64| format!("fromUnixTimestamp64Micro({us})");
@@ -199,12 +276,12 @@ fn reading(
             };
             let root = root.replace('\\', "\\\\").replace('\'', "\\'");
             format!(
-                "SELECT * FROM {table}('{root}/{{{files}}}', Parquet){within}\n\
+                "SELECT *{fill} FROM {table}('{root}/{{{files}}}', Parquet){within}\n\
                  SETTINGS schema_inference_mode = 'union';\n"
             )
         }
         Format::Polars => {
-            let time = |us: i64| format!("pl.lit({us}).cast(pl.Datetime(\"us\", \"UTC\"))");
+            let time = |us: i64| format!("pl.lit({us}000).cast(pl.Datetime(\"ns\", \"UTC\"))");
             let within = match within(&time, "pl.col(\"time\")", ") & (") {
                 text if text.is_empty() => text,
                 text => format!(".filter(({text}))"),
@@ -212,7 +289,7 @@ fn reading(
             let files = python_list();
             format!(
                 "pl.concat([pl.scan_parquet(file) for file in [\n  {files}]], \
-                 how=\"diagonal_relaxed\"){within}\n"
+                 how=\"diagonal_relaxed\"){within}{fill}\n"
             )
         }
     })
@@ -229,7 +306,11 @@ mod tests {
             "data_dir": "/data", "cutoff": null, "exact_until": "1970-01-01T00:00:01.000000500Z",
             "files": [{ "path": "d/a%20.parquet" }, { "path": "d/b.parquet" }],
         });
-        let within = (Some(5), Some(1_000_000));
+        let within = Bounds {
+            first: Some(5),
+            last: None,
+            until: Some(1_000_000),
+        };
         let read = |format, root| reading(&listed, format, root, within).unwrap();
         assert_eq!(
             read(Format::Duckdb, None),
@@ -248,7 +329,10 @@ mod tests {
              .where(\"time >= 5000 AND time < 1000000000\")\n"
         ));
         let none = json!({ "data_dir": "/", "files": [] });
-        assert_eq!(reading(&none, Format::Duckdb, None, (None, None)), None);
+        assert_eq!(
+            reading(&none, Format::Duckdb, None, Bounds::default()),
+            None
+        );
     }
 
     #[test]
@@ -277,12 +361,20 @@ mod tests {
         let asked = of("1970-01-01T00:00:02Z", "1970-01-01T00:00:03Z");
         assert_eq!(
             bounds(&listed, &asked),
-            Ok((Some(2_000_000), Some(3_000_001)))
+            Ok(Bounds {
+                first: Some(2_000_000),
+                last: Some(3_000_000),
+                until: Some(9_000_000)
+            })
         );
         let asked = of("1970-01-01T00:00:00Z", "1970-01-01T00:00:10Z");
         assert_eq!(
             bounds(&listed, &asked),
-            Ok((Some(1_000_001), Some(9_000_000)))
+            Ok(Bounds {
+                first: Some(1_000_001),
+                last: Some(10_000_000),
+                until: Some(9_000_000)
+            })
         );
         let finer = of("1970-01-01T00:00:00.000000001Z", "1970-01-01T00:00:10Z");
         assert!(bounds(&listed, &finer).is_err());
