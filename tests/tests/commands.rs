@@ -64,6 +64,61 @@ fn commands_accept_policy_and_address_without_scheme() {
 }
 
 #[test]
+fn options_that_would_have_no_effect_are_refused() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d; CREATE RETENTION POLICY r ON d DURATION 30d REPLICATION 1");
+    let assert_exit = |arguments: &[&str], status, message: &str| {
+        let mut command = sandbox.command(arguments);
+        let output = command.args(["--url", node.url()]).output().unwrap();
+        let printed = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(
+            output.status.code(),
+            Some(status),
+            "{arguments:?}: {printed}"
+        );
+        assert!(printed.contains(message), "{arguments:?}: {printed}");
+    };
+    let lines = ["export", "--db", "d"];
+    let parquet = ["export", "--db", "d", "--parquet", "--to", "copy"];
+    for export in [&lines[..], &parquet] {
+        assert_exit(export, 0, "");
+        assert_exit(&[export, &["--measurement", "m"]].concat(), 0, "");
+    }
+    client.write("d", "m v=1 1");
+    let reversed = [
+        "--start",
+        "2020-01-02T00:00:00Z",
+        "--end",
+        "2020-01-01T00:00:00Z",
+    ];
+    for export in [&lines[..], &parquet] {
+        assert_exit(&[export, &["--rp", "r"]].concat(), 0, "");
+        assert_exit(&[export, &["--rp", "nope"]].concat(), 1, "not found: nope");
+        assert_exit(
+            &[export, &["--measurement", "nope"]].concat(),
+            1,
+            "not found: nope",
+        );
+        assert_exit(&[export, &reversed].concat(), 1, "is after end");
+    }
+    for statement in [
+        "SELECT v FROM m; DELETE FROM m",
+        "DROP SERIES FROM m",
+        "SHOW SERIES",
+    ] {
+        assert_exit(
+            &["query", "--db", "d", "--rp", "r", statement],
+            1,
+            "--rp applies only",
+        );
+    }
+    assert_eq!(client.rows("d", "SELECT v FROM m").len(), 1);
+    assert_exit(&["restore", "--from", "backups"], 2, "--url needs --db");
+}
+
+#[test]
 fn source_of_migration_is_address_unless_directory_has_that_name() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();

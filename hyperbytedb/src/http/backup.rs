@@ -21,7 +21,8 @@ use super::error::HttpError;
 use super::ping;
 use super::request::{Parameters, Received};
 use node::export::{
-    Asked, BROKEN_OFF, Each, FileContext, TimeUnit, days, write_digests, write_lines, write_parquet,
+    Asked, BROKEN_OFF, Each, FileContext, TimeUnit, days, expired_before, is_measurement_unknown,
+    write_digests, write_lines, write_parquet,
 };
 use node::server::BACKUP_TAKEN;
 use node::statements::Chunk;
@@ -157,16 +158,36 @@ impl Backups {
 /// `db`, `rp`, `measurement`, `start`, `end` (RFC 3339) and `lponly`. `format=days` returns the days of each
 /// measurement as JSON. `format=parquet` returns the points of one measurement in one policy, or `no points` if there
 /// are none, with times in microseconds, or in nanoseconds with `timestamps=ns`. With `partitioned=true`, no column
-/// has the name of a directory key of `export --parquet`.
+/// has the name of a directory key of `export --parquet`. `format=expiry` returns, by policy, the time in nanoseconds
+/// before which points may have expired.
 ///
 /// # Errors
-/// When the database does not exist, or a parameter is invalid.
+/// When the database, policy or measurement does not exist, or a parameter is invalid.
 pub fn export(engine: &Arc<Engine>, request: &Received) -> Result<Answer, HttpError> {
     let asked = asked(&request.parameters)?;
-    let known = engine.with_schema(|schema| schema.database(&asked.database).map(|_| ()));
+    let format = request.parameters.get("format").unwrap_or("lines");
+    // A copy asks for the days of a dropped policy, and is told that they have no points.
+    let policy = asked.policy.as_deref().filter(|_| format != "parquet");
+    let known = engine.with_schema(|schema| {
+        let database = schema.database(&asked.database)?;
+        policy.map_or(Ok(()), |name| database.policy(Some(name)).map(|_| ()))
+    });
     known.map_err(storage_error)?;
-    match request.parameters.get("format").unwrap_or("lines") {
+    if asked.time.0 > asked.time.1 {
+        return Err(HttpError::Parameter("start: is after end".to_string()));
+    }
+    match format {
+        "lines" if is_measurement_unknown(engine, &asked) => {
+            let name = asked.measurement.unwrap_or_default();
+            return Err(HttpError::Parameter(format!(
+                "measurement not found: {name}"
+            )));
+        }
         "lines" => {}
+        "expiry" => {
+            let times = expired_before(engine, &asked.database).map_err(storage_error)?;
+            return Ok(ping::json(StatusCode::OK, &json!(times)));
+        }
         "days" => {
             let listed = tokio::task::block_in_place(|| days(engine, &asked));
             let listed = listed.map_err(storage_error)?;
@@ -174,7 +195,7 @@ pub fn export(engine: &Arc<Engine>, request: &Received) -> Result<Answer, HttpEr
         }
         "parquet" => return export_parquet(engine.clone(), asked, &request.parameters),
         other => {
-            let message = format!("format: {other:?} is none of lines, days, parquet");
+            let message = format!("format: {other:?} is none of lines, days, expiry, parquet");
             return Err(HttpError::Parameter(message));
         }
     }

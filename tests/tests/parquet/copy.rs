@@ -12,8 +12,8 @@ use super::engines::Engine;
 
 pub const DAY_US: i64 = 86_400_000_000;
 /// Noon of 2020-01-01 and of 2020-02-01, in microseconds.
-const JANUARY: i64 = 1_577_880_000_000_000;
-const FEBRUARY: i64 = JANUARY + 31 * DAY_US;
+pub const JANUARY: i64 = 1_577_880_000_000_000;
+pub const FEBRUARY: i64 = JANUARY + 31 * DAY_US;
 
 /// A node with the database `db`, and a directory to which it is exported.
 pub struct ExportedNode {
@@ -84,7 +84,7 @@ impl ExportedNode {
     }
 
     /// Asserts that every engine reads these rows of `m`, whose files agree on their types.
-    fn assert_rows(&self, expected: &Value) {
+    pub fn assert_rows(&self, expected: &Value) {
         let mut engines = Engine::all();
         engines[0].assert_types_agree(&self.directory("m"));
         for engine in &mut engines {

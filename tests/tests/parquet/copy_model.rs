@@ -1,4 +1,5 @@
-//! Random writes, deletes, type changes, renames and expiry between exports, compared with a model of the points.
+//! Random writes, deletes, type changes, renames, expiry, lengthened policies and removed files between exports,
+//! compared with a model of the points.
 //!
 //! Every value names the tag or field that it was written to. So the test notices a value in a wrong column without
 //! repeating how the export names columns. `COPY_SEED` is the first seed, and `COPY_SEEDS` the number of seeds.
@@ -111,7 +112,12 @@ impl Model {
     }
 
     fn write(&mut self) {
-        let (age, field) = (self.pick_age(), self.random.below(FIELDS.len()));
+        let age = self.pick_age();
+        self.write_on(age);
+    }
+
+    fn write_on(&mut self, age: i64) {
+        let field = self.random.below(FIELDS.len());
         let (tag, key) = (self.pick(&TAGS), FIELDS[field]);
         self.written += 1;
         let whole = field as i64 * 1000 + self.written;
@@ -190,6 +196,12 @@ impl Model {
                     .execute(&format!("DELETE FROM {name} WHERE {range}"));
                 self.live.retain(|time, _| !day.contains(time));
             }
+            (10, _) => {
+                let age = self.pick_age();
+                let file = format!("date={}/points.parquet", self.date(age));
+                // The day may have no file.
+                let _removed = std::fs::remove_file(self.copy.directory(&name).join(file));
+            }
             _ => self.write(),
         }
     }
@@ -207,15 +219,37 @@ impl Model {
         points
     }
 
-    /// Lets the oldest day expire, which the copy must be up to date with.
-    fn expire_oldest_day(&mut self) {
+    /// Lets the oldest day expire, which the copy must be up to date with. Sometimes lengthens the policy again, and
+    /// writes a point to an expired day.
+    fn expire_oldest_day(&mut self, engines: &mut [Engine]) {
         let age = self.ages.pop().expect("a day");
-        let cutoff = self.day_start(age - 1);
+        self.copy.keep_days(age - 10);
+        self.lose_points_before(self.day_start(age - 1));
+        if self.random.below(3) > 0 {
+            self.copy.keep_days(400);
+            let age_of_point = self.pick(&[age, AGES[AGES.len() - 1]]);
+            self.write_on(age_of_point);
+            self.export_and_compare(engines, 0);
+            self.lose_points_before(self.day_start(age - 1));
+        }
+    }
+
+    /// Removes points from the node that the copy must keep. The retention worker would do so at an unknown time.
+    fn lose_points_before(&mut self, cutoff: i64) {
         let mut points = self.visible_points();
         points.retain(|time, _| *time < cutoff);
         self.expired.last_mut().expect("a name").extend(points);
         self.live.retain(|time, _| *time >= cutoff);
-        self.copy.keep_days(age - 10);
+        self.copy
+            .execute(&format!("DELETE WHERE time < {cutoff}000"));
+    }
+
+    fn date(&self, age: i64) -> String {
+        let time = format!("@{}", self.day_start(age) / 1_000_000);
+        let mut date = std::process::Command::new("date");
+        tools::run(date.args(["-u", "+%F", "-d", &time]))
+            .trim()
+            .to_string()
     }
 
     fn has_files(&self, measurement: &str) -> bool {
@@ -226,10 +260,8 @@ impl Model {
 
     fn export_one_day(&mut self, duckdb: &mut Engine) {
         let age = self.pick_age();
-        let time = format!("@{}", self.day_start(age) / 1_000_000);
-        let mut date = std::process::Command::new("date");
-        let date = tools::run(date.args(["-u", "+%F", "-d", &time]));
-        let [start, end] = ["00:00:00", "23:59:59"].map(|time| format!("{}T{time}Z", date.trim()));
+        let date = self.date(age);
+        let [start, end] = ["00:00:00", "23:59:59"].map(|time| format!("{date}T{time}Z"));
         self.copy.export(&["--start", &start, "--end", &end]);
         if self.has_files(&self.measurement()) {
             duckdb.assert_types_agree(&self.copy.directory(&self.measurement()));
@@ -301,7 +333,7 @@ fn copy_matches_model_after_random_changes() {
                 other => {
                     model.export_and_compare(&mut engines, turn);
                     if other == 2 && model.ages.len() > 2 {
-                        model.expire_oldest_day();
+                        model.expire_oldest_day(&mut engines);
                     }
                 }
             }

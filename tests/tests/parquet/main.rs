@@ -1,6 +1,7 @@
 //! The data files are plain Parquet that other programs can read on their own.
 
 mod copy;
+mod copy_expiry;
 mod copy_model;
 mod engines;
 
@@ -162,6 +163,53 @@ fn statement_of_files_selects_exactly_the_time_range_in_every_engine() {
         let expected = [&times[..], &[start_us + 999_999]].concat();
         assert_eq!(found, expected, "{statement}");
     }
+}
+
+/// The files of the two days differ in their tags.
+#[test]
+fn statement_of_files_ends_exactly_and_has_one_value_for_missing_tags() {
+    let copy = copy::ExportedNode::start();
+    copy.write("m v=1", copy::JANUARY);
+    copy.write("m,t.\"`=a v=2", copy::FEBRUARY - 1);
+    copy.write("m,u=b v=3", copy::FEBRUARY);
+    let after_end = format!("m,u=b v=4 {}500", copy::FEBRUARY);
+    copy.node.client().write("db", &after_end);
+    copy.write("cased temp=1", copy::JANUARY);
+    copy.write("cased Temp=2", copy::FEBRUARY);
+    let command = |arguments: &[&str]| {
+        let arguments = [arguments, &["--db", "db", "--url", copy.node.url()]].concat();
+        copy.sandbox.command(&arguments)
+    };
+    tools::run(&mut command(&["compact", "--wait"]));
+    let files = |measurement, format: &str| {
+        let mut files = command(&["files", "--measurement", measurement, "--format", format]);
+        files.args(["--end", "2020-02-01T12:00:00Z"]);
+        files
+    };
+    // DuckDB 1 cannot see nanoseconds.
+    for mut engine in Engine::all().into_iter().skip(1) {
+        let mut statement = tools::run(&mut files("m", &engine.name.to_lowercase()));
+        if engine.name == "Spark" {
+            statement = format!("({statement}){}", spark_time_conversion());
+        }
+        let rows = engine.query(&statement);
+        let tags = rows.iter().map(|row| [row.get("t.\"`"), row.get("u")]);
+        assert_eq!(
+            serde_json::json!(tags.collect::<Vec<_>>()),
+            serde_json::json!([["", ""], ["a", ""], ["", "b"]]),
+            "{statement}"
+        );
+    }
+    let expression = tools::run(&mut files("m", "polars"));
+    let program =
+        format!("import polars as pl\nprint(({expression}).collect().sort('time')['u'].to_list())");
+    let python = tools::python(tools::DUCKDB_ENVIRONMENTS[0]).expect("a Python with polars");
+    let found = tools::run(Command::new(python).args(["-Wignore", "-c", &program]));
+    assert_eq!(found, "['', '', 'b']\n");
+
+    let refused = files("cased", "duckdb").output().expect("it runs");
+    assert_eq!(refused.status.code(), Some(1));
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("Temp and temp"));
 }
 
 /// Repeats `hyperbytedb export --parquet` to the same location, which DuckDB reads as one table.

@@ -77,6 +77,7 @@ impl Store {
             Self::Directory(root) => {
                 let mut found = BTreeMap::new();
                 list_below(&root.join(beginning), beginning, &mut found)?;
+                found.retain(|key, _| Path::new(key).extension().is_none_or(|end| end != PARTIAL));
                 Ok(found)
             }
             Self::Bucket(remote) => {
@@ -86,6 +87,21 @@ impl Store {
                 Ok(listed.map(|object| (object.key, object.bytes)).collect())
             }
         }
+    }
+
+    /// Removes what killed processes have left of files with a name, below a prefix as for [`Store::list`].
+    ///
+    /// # Errors
+    /// When the files cannot be listed or removed.
+    pub fn remove_partial_files(&self, beginning: &str, name: &str) -> Result<(), Failed> {
+        let Self::Directory(root) = self else {
+            return Ok(());
+        };
+        let mut found = BTreeMap::new();
+        list_below(&root.join(beginning), beginning, &mut found)?;
+        let suffix = format!("{name}.{PARTIAL}");
+        let mut partial = found.keys().filter(|key| key.ends_with(&suffix));
+        partial.try_for_each(|key| self.remove(key))
     }
 
     /// Reads a file; returns `None` if it does not exist.
@@ -234,8 +250,12 @@ fn list_below(
         let key = format!("{key}/{name}");
         if entry.file_type()?.is_dir() {
             list_below(&entry.path(), &key, found)?;
-        } else if entry.path().extension().is_none_or(|own| own != PARTIAL) {
-            found.insert(key, entry.metadata()?.len());
+        } else {
+            match entry.metadata() {
+                // A partial file of another process may be gone by now.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                metadata => drop(found.insert(key, metadata?.len())),
+            }
         }
     }
     Ok(())

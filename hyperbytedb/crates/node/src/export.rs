@@ -18,7 +18,7 @@ pub use columns::{
     COLUMNS_METADATA_KEY, ColumnSource, ColumnType, ExportColumn, FileContext, PARTITION_KEYS,
     TakenNames, arrow_schema,
 };
-pub use days::{MeasurementColumns, days};
+pub use days::{MeasurementColumns, PolicyLifetime, days, expired_before};
 pub use digest::{Each, write_digests};
 pub use parquet::{NO_POINTS, TimeUnit, write_parquet, writer_properties};
 
@@ -70,6 +70,22 @@ fn tables(engine: &Engine, asked: &Asked) -> Result<(Database, Vec<Exported>), S
     }
     tables.sort_by(|(a, _), (b, _)| a.cmp(b));
     Ok((database, tables))
+}
+
+/// Returns true if the selected measurement is probably misspelt: the database has measurements, but neither has nor
+/// has renamed this one. A database without points says nothing about the names that it will have.
+#[must_use]
+pub fn is_measurement_unknown(engine: &Engine, asked: &Asked) -> bool {
+    let Some(name) = &asked.measurement else {
+        return false;
+    };
+    engine.with_schema(|schema| {
+        let tables = schema.tables(Some(&asked.database));
+        let database = schema.database(&asked.database);
+        !tables.is_empty()
+            && tables.iter().all(|table| table.name().measurement != *name)
+            && database.is_ok_and(|database| !database.measurement_names.is_old(name))
+    })
 }
 
 /// Writes the selection as line protocol until `send` returns false. Returns the number of points left out because line

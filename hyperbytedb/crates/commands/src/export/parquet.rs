@@ -2,9 +2,9 @@
 //!
 //! The copy has a file for each measurement and day. An export
 //!
-//! 1. removes the days that were deleted in the node, and marks those that expire there, which the copy keeps;
-//! 2. downloads the days whose points have changed, and those whose columns no longer fit the measurement's
-//!    [`Layout`], even outside of `--start` and `--end`;
+//! 1. notes which points of the copy may have expired in the node; these are never removed;
+//! 2. downloads the days whose points have changed or are gone, and those whose columns no longer fit the measurement's
+//!    [`Layout`], even outside of `--start` and `--end`. A download replaces the file, except for expired points;
 //! 3. rewrites the files that do not fit and that the node cannot supply;
 //! 4. fails if a file still does not fit, for instance because a type changed meanwhile.
 //!
@@ -14,6 +14,7 @@
 mod day;
 mod layout;
 mod listing;
+mod merge;
 mod rewrite;
 mod state;
 
@@ -21,17 +22,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use bytes::Bytes;
-use chrono::Utc;
+use chrono::{DateTime, Utc};
 use hyper::Method;
 use node::export::{ExportColumn, TimeUnit};
+use serde::de::DeserializeOwned;
 
-use self::day::{DayFile, directory_key};
+use self::day::{DayFile, FILE_NAME, directory_key};
 use self::layout::Layout;
 use self::listing::NodeListing;
+use self::merge::{Kept, keep_expired};
 use self::rewrite::{RewrittenFile, read_columns, rewrite};
 use self::state::CopyState;
 use super::{Export, LIMIT};
-use crate::connection::{ConnectionError, Session};
+use crate::connection::{ConnectionError, Session, encode_parameter};
 use crate::output::{Failed, Partly, bytes, count, print, warn};
 use crate::store::Store;
 
@@ -44,14 +47,17 @@ type Downloads = BTreeMap<String, (DayFile, String)>;
 /// One run of the command.
 struct CopyUpdate<'a> {
     export: &'a Export,
+    listing: &'a NodeListing,
     store: Store,
     state: CopyState,
-    /// The files of the database that exist in the copy, by key.
+    /// The files of the database that exist in the copy, also under its earlier names, by key.
     files: BTreeMap<String, DayFile>,
     /// The node's tags and fields, by the directory of their measurement.
     node_columns: BTreeMap<String, Vec<ExportColumn>>,
     /// The keys of the files that this run has written, with their sizes.
     written: BTreeMap<String, u64>,
+    /// The keys of the files in which this run has kept points that the node no longer has.
+    kept: BTreeSet<String>,
     /// The keys of the files for which an error was reported.
     failed: BTreeSet<String>,
 }
@@ -65,9 +71,7 @@ pub fn write(export: &Export, location: &str, config: Option<&Path>) -> Result<(
     let mut state = CopyState::read(&store)?;
     let mut session = export.connection.session()?;
     let path = format!("{}&format=days", export.request());
-    let reply = session.send(Method::GET, &path, "", Bytes::new(), LIMIT)?;
-    let body = session.accepted(reply)?;
-    let listing: NodeListing = serde_json::from_slice(&session.read_whole(body)?)?;
+    let listing: NodeListing = get_json(&mut session, &path)?;
     let database = &export.database;
     let created = state.databases.insert(database.clone(), listing.created);
     if created.is_some_and(|created| created != listing.created) {
@@ -78,37 +82,73 @@ pub fn write(export: &Export, location: &str, config: Option<&Path>) -> Result<(
     }
     state.timestamps.clone_from(&export.timestamps);
 
-    let short_policies = listing.too_short_policies(Utc::now().date_naive());
     let mut update = CopyUpdate::new(export, store, state, &listing)?;
-    update.forget_missing_days(&listing)?;
-    let mut downloads = update.plan_downloads(&listing);
-    downloads.retain(|_, (file, _)| !short_policies.contains(&file.policy.as_str()));
+    // A dropped measurement must still be removed from the copy.
+    if listing.unknown_measurement && !update.files.values().any(|file| export.selects(file)) {
+        let name = export.measurement.as_deref().unwrap_or_default();
+        return Err(format!("measurement not found: {name}").into());
+    }
+    let downloads = update.plan_downloads();
     update.download_all(&mut session, downloads)?;
     update.rewrite_misfits()?;
 
     let files = count(update.written.len() as u64, "file");
     let size = bytes(update.written.values().sum());
     print(&format!("{files}, {size}\n"));
-    for policy in &short_policies {
+    if let Some(first) = update.kept.first() {
+        let days = count(update.kept.len() as u64, "day");
         warn(&format!(
-            "{policy} keeps its points for less than two days: whole days cannot be exported"
+            "the copy keeps points of {days} that the node no longer has, because they may have expired rather than \
+             been deleted; the first file is {first}"
         ));
     }
-    if update.failed.is_empty() && short_policies.is_empty() {
+    if update.failed.is_empty() {
         return Ok(());
     }
     let days = count(update.failed.len() as u64, "day");
     Err(Partly(format!("{days} could not be copied")).into())
 }
 
+fn get_json<T: DeserializeOwned>(session: &mut Session, path: &str) -> Result<T, Failed> {
+    let reply = session.send(Method::GET, path, "", Bytes::new(), LIMIT)?;
+    let body = session.accepted(reply)?;
+    Ok(serde_json::from_slice(&session.read_whole(body)?)?)
+}
+
 impl Export {
-    /// Returns true if the export selects the measurement of a file, whatever its date.
-    fn selects_measurement(&self, file: &DayFile) -> bool {
+    /// Returns true if the export selects the policy and measurement of a file, whatever its date.
+    fn selects(&self, file: &DayFile) -> bool {
         let matches =
             |wanted: &Option<String>, name| wanted.as_ref().is_none_or(|wanted| wanted == name);
-        self.database == file.database
-            && matches(&self.retention, &file.policy)
-            && matches(&self.measurement, &file.measurement)
+        matches(&self.retention, &file.policy) && matches(&self.measurement, &file.measurement)
+    }
+
+    /// Asks the node for the time before which points of a file's policy may have expired, in nanoseconds.
+    fn expiry_now(
+        &self,
+        session: &mut Session,
+        listing: &NodeListing,
+        file: &DayFile,
+    ) -> Result<Option<i64>, Failed> {
+        // Nodes of earlier versions cannot tell.
+        if listing.expired_before.is_none() {
+            return Ok(None);
+        }
+        let database = encode_parameter(&self.database);
+        let path = format!("/api/v1/export?format=expiry&db={database}");
+        let by_policy: BTreeMap<String, i64> = get_json(session, &path)?;
+        Ok(by_policy.get(&file.policy).copied())
+    }
+
+    /// Returns true if a part of a file's day lies between `--start` and `--end`, which the node has validated.
+    fn selects_day(&self, file: &DayFile) -> bool {
+        let nanoseconds = |text: &Option<String>| {
+            let time = DateTime::parse_from_rfc3339(text.as_ref()?).ok()?;
+            time.timestamp_nanos_opt()
+        };
+        let (start, end) = file.time_range();
+        nanoseconds(&self.start).is_none_or(|first| first < end)
+            && nanoseconds(&self.end).is_none_or(|last| last >= start)
     }
 }
 
@@ -117,84 +157,93 @@ impl<'a> CopyUpdate<'a> {
         export: &'a Export,
         store: Store,
         mut state: CopyState,
-        listing: &NodeListing,
+        listing: &'a NodeListing,
     ) -> Result<Self, Failed> {
-        let directory = directory_key(&[&export.database]);
-        let keys = store.list(directory.trim_end_matches('/'))?.into_keys();
-        let files: BTreeMap<_, _> = keys
-            .filter_map(|key| DayFile::from_key(&key).map(|file| (key, file)))
-            .collect();
-        let may_exist = |key: &str| !key.starts_with(&directory) || files.contains_key(key);
-        state.columns.retain(may_exist);
+        // A database keeps its creation version when it is renamed.
+        let names = state.databases.iter().filter(|(name, created)| {
+            **name == export.database || (**created == listing.created && **created != 0)
+        });
+        let directories: Vec<_> = names.map(|(name, _)| directory_key(&[name])).collect();
+        let mut files = BTreeMap::new();
+        for directory in &directories {
+            let directory = directory.trim_end_matches('/');
+            store.remove_partial_files(directory, FILE_NAME)?;
+            let keys = store.list(directory)?.into_keys();
+            files.extend(keys.filter_map(|key| DayFile::from_key(&key).map(|file| (key, file))));
+        }
+        // Days whose files were removed are downloaded again, as far as the node has them.
+        state.retain(|key| {
+            files.contains_key(key) || !directories.iter().any(|name| key.starts_with(name))
+        });
+        let now_ns = Utc::now().timestamp_nanos_opt().unwrap_or(i64::MAX);
+        for file in files.values() {
+            let seen = state.policies.get(&file.database);
+            let seen = seen.and_then(|policies| policies.get(&file.policy));
+            let dropped =
+                seen.and_then(|seen| listing.expired_before_drop(&file.policy, *seen, now_ns));
+            if let Some(before_ns) = listing.expired_before(&file.policy).max(dropped) {
+                state.note_expiry(file, before_ns);
+            }
+        }
+        for file in files.values() {
+            state.policies.remove(&file.database);
+        }
+        state
+            .policies
+            .insert(export.database.clone(), listing.policies.clone());
         let node_columns = listing.measurements.iter().map(|listed| {
             let directory = directory_key(&[&export.database, &listed.policy, &listed.measurement]);
             (directory, listed.columns.clone())
         });
         Ok(Self {
             export,
+            listing,
             store,
             state,
             files,
             node_columns: node_columns.collect(),
             written: BTreeMap::new(),
+            kept: BTreeSet::new(),
             failed: BTreeSet::new(),
         })
     }
 
-    /// Removes the days whose points were deleted. Marks days that expire, so that the points left in the node do not
-    /// replace the complete copy.
-    fn forget_missing_days(&mut self, listing: &NodeListing) -> Result<(), Failed> {
-        let export = self.export;
-        let expired = self.files.iter();
-        let expired = expired.filter(|(_, file)| listing.has_expired(file));
-        let expired = expired.map(|(key, _)| key.clone());
-        self.state.expired.extend(expired);
-        let days = listing.days.iter();
-        let listed: BTreeSet<_> = days.map(|day| day.file(&export.database).key()).collect();
-        let selects_all_days = export.start.is_none() && export.end.is_none();
-        for (key, points) in self.state.days.clone() {
-            let file = DayFile::from_key(&key).filter(|file| file.database == export.database);
-            let Some(file) = file else {
+    /// Decides on the selected files whose days the node does not list. Returns those that may have deleted points.
+    fn plan_unlisted_days(&mut self, is_listed: impl Fn(&str) -> bool) -> Downloads {
+        let mut downloads = Downloads::new();
+        let is_listing_complete = self.export.start.is_none() && self.export.end.is_none();
+        for (key, file) in &self.files {
+            if is_listed(key) || !self.export.selects(file) || !self.export.selects_day(file) {
                 continue;
-            };
-            if listing.has_expired(&file) {
-                self.state.days.remove(&key);
-                // Otherwise the day was only planned, and what is left of it can still be copied.
-                if !points.is_empty() {
-                    self.state.expired.insert(key);
+            }
+            if self.state.expired.contains(key) {
+                if self.state.days.remove(key).is_some() {
+                    self.kept.insert(key.clone());
                 }
-            } else if self.state.expired.contains(&key) {
-                self.state.days.remove(&key);
-            } else if selects_all_days
-                && export.selects_measurement(&file)
-                && !listed.contains(&key)
-            {
-                self.remove_file(&key)?;
-                self.state.days.remove(&key);
+            } else if self.state.days.contains_key(key) {
+                downloads.insert(key.clone(), (file.clone(), String::new()));
+            } else if is_listing_complete && self.state.expired_before(key).is_none() {
+                // The state was lost, and with it what became of these points.
+                self.state.note_expiry(file, i64::MAX);
+                self.kept.insert(key.clone());
             }
         }
-        Ok(())
+        downloads
     }
 
-    fn remove_file(&mut self, key: &str) -> Result<(), Failed> {
-        self.store.remove(key)?;
-        self.files.remove(key);
-        self.state.columns.remove(key);
-        Ok(())
-    }
-
-    fn plan_downloads(&mut self, listing: &NodeListing) -> Downloads {
+    fn plan_downloads(&mut self) -> Downloads {
         let mut downloads = Downloads::new();
         let mut listed_states = BTreeMap::new();
-        for day in &listing.days {
+        for day in &self.listing.days {
             let file = day.file(&self.export.database);
             let key = file.key();
-            if !self.state.expired.contains(&key) && self.state.days.get(&key) != Some(&day.state) {
+            if self.state.days.get(&key) != Some(&day.state) {
                 self.state.columns.remove(&key);
                 downloads.insert(key.clone(), (file, day.state.clone()));
             }
             listed_states.insert(key, &day.state);
         }
+        downloads.extend(self.plan_unlisted_days(|key| listed_states.contains_key(key)));
         let unreadable = self.read_footers(|key| !downloads.contains_key(key));
         let misfits = self.misfits().into_iter().flat_map(|(_, keys)| keys);
         for key in misfits.chain(unreadable.into_keys()) {
@@ -228,7 +277,7 @@ impl<'a> CopyUpdate<'a> {
         let mut errors = BTreeMap::new();
         for (key, file) in &self.files {
             let is_known = self.state.columns.get(key).is_some();
-            if is_known || !self.export.selects_measurement(file) || !is_wanted(key) {
+            if is_known || !self.export.selects(file) || !is_wanted(key) {
                 continue;
             }
             let current = self.current_columns(&file.measurement_directory());
@@ -246,7 +295,7 @@ impl<'a> CopyUpdate<'a> {
     /// The layouts of the selected measurements, each with the keys of the files that do not fit it.
     fn misfits(&self) -> Vec<(Layout, Vec<String>)> {
         let selected = self.files.values();
-        let selected = selected.filter(|file| self.export.selects_measurement(file));
+        let selected = selected.filter(|file| self.export.selects(file));
         let directories: BTreeSet<_> = selected.map(DayFile::measurement_directory).collect();
         let misfits = directories.iter().map(|directory| {
             let files = || self.state.columns.below(directory);
@@ -264,12 +313,16 @@ impl<'a> CopyUpdate<'a> {
             self.state.days.insert(key.clone(), String::new());
             self.state.columns.remove(key);
         }
+        // After a rename, the points arrive under the new name before they are removed under the old one.
+        let mut downloads: Vec<_> = downloads.into_iter().collect();
+        downloads.sort_by_key(|(_, (file, _))| !self.is_in_node(file));
         for (index, (key, (file, points))) in downloads.into_iter().enumerate() {
             if index % CHECKPOINT_FILES == 0 {
                 self.state.write(&self.store)?;
             }
             match self.download(session, &key, file) {
-                Ok(()) => drop(self.state.days.insert(key, points)),
+                Ok(true) => drop(self.state.days.insert(key, points)),
+                Ok(false) => drop(self.state.days.remove(&key)),
                 Err(error) if is_unreachable(&error) => return Err(error),
                 Err(error) => self.report(key, &error),
             }
@@ -277,24 +330,48 @@ impl<'a> CopyUpdate<'a> {
         Ok(())
     }
 
-    /// Writes the points of a day, or removes its file if there are none.
-    fn download(&mut self, session: &mut Session, key: &str, file: DayFile) -> Result<(), Failed> {
+    /// Replaces a file by the node's points and its own expired ones, or removes it if there are none. Returns true if
+    /// the node has points of the day.
+    fn download(
+        &mut self,
+        session: &mut Session,
+        key: &str,
+        file: DayFile,
+    ) -> Result<bool, Failed> {
         let current = self.current_columns(&file.measurement_directory());
-        let mut downloaded = None;
+        let (mut has_points, mut kept, mut written) = (false, Kept::Nothing, None);
         self.store.put(key, &mut |path| {
-            let size = file.download(session, &self.export.timestamps, path)?;
-            if size > 0 {
-                downloaded = Some((size, read_columns(path, &current)?));
+            has_points = file.database == self.export.database
+                && file.download(session, &self.export.timestamps, path)? > 0;
+            if self.files.contains_key(key) {
+                // Points may have expired since the listing, so this must follow the download.
+                if let Some(before_ns) = self.export.expiry_now(session, self.listing, &file)? {
+                    self.state.note_expiry(&file, before_ns);
+                }
+                if let Some(before_ns) = self.state.expired_before(key) {
+                    kept = self.store.look(key, |directory, name| {
+                        let old = directory.join(name);
+                        Ok(keep_expired(&old, before_ns, path, has_points, &current)?)
+                    })?;
+                }
             }
-            Ok(size > 0)
+            if has_points || kept == Kept::Some {
+                written = Some((path.metadata()?.len(), read_columns(path, &current)?));
+            }
+            Ok(written.is_some())
         })?;
-        let Some((size, columns)) = downloaded else {
-            return self.remove_file(key);
-        };
-        self.state.columns.insert(key, &columns);
-        self.files.insert(key.to_string(), file);
-        self.written.insert(key.to_string(), size);
-        Ok(())
+        if kept != Kept::Nothing {
+            self.kept.insert(key.to_string());
+        }
+        if let Some((size, columns)) = written {
+            self.state.columns.insert(key, &columns);
+            self.files.insert(key.to_string(), file);
+            self.written.insert(key.to_string(), size);
+        } else if kept == Kept::Nothing && self.files.contains_key(key) {
+            self.store.remove(key)?;
+            self.files.remove(key);
+        }
+        Ok(has_points)
     }
 
     /// Rewrites the files that still do not fit, and stores the state.
@@ -306,7 +383,8 @@ impl<'a> CopyUpdate<'a> {
         let misfits = self.misfits();
         for (layout, keys) in &misfits {
             for key in keys {
-                if self.written.contains_key(key) && self.is_in_node(&self.files[key]) {
+                let is_from_node = self.written.contains_key(key) && !self.kept.contains(key);
+                if is_from_node && self.is_in_node(&self.files[key]) {
                     let error = "its columns disagree with those of other days, because the measurement changed \
                                  during the export; run the command again";
                     self.report(key.clone(), &error.into());
@@ -365,53 +443,4 @@ fn is_unreachable(error: &Failed) -> bool {
         error.downcast_ref(),
         Some(ConnectionError::Unreachable { .. })
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use clap::Parser;
-
-    fn export(more: &[&str]) -> Export {
-        #[derive(Parser)]
-        struct Command {
-            #[command(flatten)]
-            export: Export,
-        }
-        let required = ["x", "--parquet", "--to", "p", "--database", "a b"];
-        Command::parse_from([&required[..], more].concat()).export
-    }
-
-    #[test]
-    fn unlisted_day_is_removed_unless_expired_or_not_selected() {
-        let key = |policy, date| directory_key(&["a b", policy, "m", date]) + "points.parquet";
-        let listing = NodeListing {
-            kept_since: [("r".into(), Some("2026-01-05".into())), ("s".into(), None)].into(),
-            ..NodeListing::default()
-        };
-        let directory = tempfile::tempdir().unwrap();
-        // Policy `t` was dropped together with its points.
-        let keys = [
-            key("r", "2026-01-06"),
-            key("r", "2026-01-05"),
-            key("s", "1970-01-01"),
-            key("t", "1970-01-01"),
-        ];
-        let remaining_days = |more: &[&str]| {
-            let days = keys.iter().map(|key| (key.clone(), "1-1 ".to_string()));
-            let state = CopyState {
-                days: days.collect(),
-                ..CopyState::default()
-            };
-            let (export, store) = (export(more), Store::Directory(directory.path().into()));
-            let mut update = CopyUpdate::new(&export, store, state, &listing).unwrap();
-            update.forget_missing_days(&listing).unwrap();
-            assert_eq!(update.state.expired, [keys[1].clone()].into());
-            update.state.days.len()
-        };
-        assert_eq!(remaining_days(&[]), 0);
-        assert_eq!(remaining_days(&["--retention", "s"]), 2);
-        assert_eq!(remaining_days(&["--measurement", "n"]), 3);
-        assert_eq!(remaining_days(&["--start", "2026-01-07T00:00:00Z"]), 3);
-    }
 }

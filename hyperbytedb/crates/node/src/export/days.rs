@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use storage::{Engine, StorageError};
 
 use super::columns::{ExportColumn, FileContext, name_columns};
-use super::{Asked, tables};
+use super::{Asked, is_measurement_unknown, tables};
 
 /// A day (in UTC) of a measurement.
 #[derive(Debug, Clone, Serialize)]
@@ -28,6 +28,15 @@ pub struct MeasurementColumns {
     pub columns: Vec<ExportColumn>,
 }
 
+/// What a copy must remember of a policy to tell, after it was dropped, which points may have expired before that.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct PolicyLifetime {
+    /// The creation version, which tells the policy from a later one of the same name.
+    pub created: u64,
+    /// 0 if points never expire.
+    pub duration_ns: i64,
+}
+
 /// The days available for export.
 #[derive(Debug, Clone, Serialize)]
 pub struct ExportDays {
@@ -37,6 +46,33 @@ pub struct ExportDays {
     measurements: Vec<MeasurementColumns>,
     /// For each policy, the day before which points have expired; null if none expire.
     kept_since: BTreeMap<String, Option<String>>,
+    policies: BTreeMap<String, PolicyLifetime>,
+    /// See [`expired_before`].
+    expired_before: BTreeMap<String, i64>,
+    /// See [`is_measurement_unknown`].
+    unknown_measurement: bool,
+}
+
+/// For each policy of a database that has let points expire, the time in nanoseconds before which it may have. This time
+/// never decreases, even if the policy is lengthened.
+///
+/// # Errors
+/// When the database does not exist.
+pub fn expired_before(
+    engine: &Engine,
+    database: &str,
+) -> Result<BTreeMap<String, i64>, StorageError> {
+    engine.with_schema(|schema| {
+        let policies = schema.database(database)?.policies.iter();
+        let times = policies.map(|policy| {
+            let earlier = policy.expired_before_ns.unwrap_or(i64::MIN);
+            (
+                policy.name.clone(),
+                policy.cutoff(engine.now_ns()).max(earlier),
+            )
+        });
+        Ok(times.filter(|(_, ns)| *ns > i64::MIN).collect())
+    })
 }
 
 /// Flushes memory to files and lists the days that may have points.
@@ -72,10 +108,20 @@ pub fn days(engine: &Engine, asked: &Asked) -> Result<ExportDays, StorageError> 
         measurement: name.measurement.clone(),
         columns: name_columns(&table.tag_keys(), &table.fields(), FileContext::Partitioned),
     });
+    let policies = database.policies.iter().map(|policy| {
+        let lifetime = PolicyLifetime {
+            created: policy.created.0,
+            duration_ns: policy.duration_ns,
+        };
+        (policy.name.clone(), lifetime)
+    });
     Ok(ExportDays {
+        policies: policies.collect(),
         created: database.created.0,
         measurements: measurements.collect(),
         days: tables.into_iter().flat_map(of_table).collect(),
+        expired_before: expired_before(engine, &asked.database)?,
+        unknown_measurement: is_measurement_unknown(engine, asked),
         kept_since: kept_since.collect(),
     })
 }

@@ -5,7 +5,7 @@ use std::io::{BufWriter, Write};
 use std::path::Path;
 
 use bytes::Bytes;
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, NaiveDate, Utc};
 use hyper::Method;
 use node::export::{NO_POINTS, PARTITION_KEYS};
 use percent_encoding::percent_decode_str;
@@ -14,7 +14,8 @@ use crate::connection::{Session, encode_parameter};
 use crate::export::LIMIT;
 use crate::output::Failed;
 
-const FILE_NAME: &str = "points.parquet";
+pub const FILE_NAME: &str = "points.parquet";
+const DAY_NS: i64 = 86_400_000_000_000;
 /// The last bytes of a Parquet file.
 const MAGIC: &[u8] = b"PAR1";
 /// The characters that Hive percent-encodes in directory names, in addition to control characters.
@@ -47,6 +48,19 @@ pub fn directory_key(names: &[&str]) -> String {
     key
 }
 
+/// The start of a date and of the next one, in nanoseconds, limited to the times that points can have.
+pub fn day_range(date: &str) -> (i64, i64) {
+    let days = i64::from(
+        date.parse::<NaiveDate>()
+            .unwrap_or_default()
+            .to_epoch_days(),
+    );
+    (
+        days.saturating_mul(DAY_NS),
+        (days + 1).saturating_mul(DAY_NS),
+    )
+}
+
 impl DayFile {
     /// Returns `None` for a file that no export has written.
     pub fn from_key(key: &str) -> Option<Self> {
@@ -60,7 +74,7 @@ impl DayFile {
             measurement: names.next()??,
             date: names.next()??,
         };
-        (file.key() == key).then_some(file)
+        (file.key() == key && file.date.parse::<NaiveDate>().is_ok()).then_some(file)
     }
 
     pub fn key(&self) -> String {
@@ -70,6 +84,11 @@ impl DayFile {
     /// The key of the directory with all days of the measurement.
     pub fn measurement_directory(&self) -> String {
         directory_key(&[&self.database, &self.policy, &self.measurement])
+    }
+
+    /// The start of the day and of the next one, in nanoseconds.
+    pub fn time_range(&self) -> (i64, i64) {
+        day_range(&self.date)
     }
 
     /// Saves the day's points to a path. Returns the size of the file, or 0 if there are no points.

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use chrono::NaiveDate;
-use node::export::MeasurementColumns;
+use node::export::{MeasurementColumns, PolicyLifetime};
 use serde::Deserialize;
 
-use super::day::DayFile;
+use super::day::{DayFile, day_range};
 
 /// The response to `format=days`.
 #[derive(Default, Deserialize)]
@@ -19,6 +18,13 @@ pub struct NodeListing {
     /// Nodes of earlier versions do not send it.
     #[serde(default)]
     pub measurements: Vec<MeasurementColumns>,
+    /// The time before which points may have expired, in nanoseconds, by policy. Earlier versions do not send it.
+    pub expired_before: Option<BTreeMap<String, i64>>,
+    #[serde(default)]
+    pub policies: BTreeMap<String, PolicyLifetime>,
+    /// The database has measurements, but not the selected one.
+    #[serde(default)]
+    pub unknown_measurement: bool,
 }
 
 #[derive(Deserialize)]
@@ -42,49 +48,24 @@ impl ListedDay {
 }
 
 impl NodeListing {
-    /// Returns true if points of a day of the listed database have expired, or are about to.
-    pub fn has_expired(&self, file: &DayFile) -> bool {
-        let since = self.kept_since.get(&file.policy).and_then(Option::as_ref);
-        since.is_some_and(|since| file.date <= *since)
+    /// If a policy was dropped since an export saw it, the time before which its points may have expired until then.
+    pub fn expired_before_drop(
+        &self,
+        policy: &str,
+        seen: PolicyLifetime,
+        now_ns: i64,
+    ) -> Option<i64> {
+        let current = self.policies.get(policy);
+        let is_dropped = current.is_none_or(|current| current.created != seen.created);
+        (is_dropped && seen.duration_ns > 0).then(|| now_ns.saturating_sub(seen.duration_ns))
     }
 
-    /// Policies with a duration so short that a day's first points expire before the day is over.
-    pub fn too_short_policies(&self, today: NaiveDate) -> Vec<&str> {
-        let yesterday = today.pred_opt().unwrap_or(today).to_string();
-        let has_days = |policy: &String| self.days.iter().any(|day| day.policy == *policy);
-        let short = self.kept_since.iter().filter(|(policy, since)| {
-            since.as_ref().is_some_and(|since| *since >= yesterday) && has_days(policy)
-        });
-        short.map(|(policy, _)| policy.as_str()).collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn policy_that_expires_a_day_before_it_is_over_is_too_short() {
-        let since = |date: &str| Some(date.to_string());
-        let listing = NodeListing {
-            days: ["day", "week"]
-                .map(|policy| ListedDay {
-                    policy: policy.into(),
-                    measurement: "m".into(),
-                    date: "2026-01-10".into(),
-                    state: String::new(),
-                })
-                .into(),
-            kept_since: [
-                ("hour".into(), since("2026-01-10")),
-                ("day".into(), since("2026-01-09")),
-                ("week".into(), since("2026-01-03")),
-                ("ever".into(), None),
-            ]
-            .into(),
-            ..NodeListing::default()
-        };
-        let today = NaiveDate::from_ymd_opt(2026, 1, 10).unwrap();
-        assert_eq!(listing.too_short_policies(today), ["day"]);
+    /// The time before which points of a policy may have expired, in nanoseconds.
+    pub fn expired_before(&self, policy: &str) -> Option<i64> {
+        if let Some(by_policy) = &self.expired_before {
+            return by_policy.get(policy).copied();
+        }
+        let (_, end) = day_range(self.kept_since.get(policy)?.as_ref()?);
+        Some(end)
     }
 }

@@ -46,10 +46,11 @@ pub struct RewrittenFile {
     pub new_fallbacks: Vec<ExportColumn>,
 }
 
-/// A column of the new file, and the index of the old file's column that has its values.
-type ColumnMapping = (ExportColumn, Option<usize>);
+/// A column of the new file, and the indices of the old file's columns that have its values. After a merge, a field may
+/// have two such columns, of which each row uses one.
+type ColumnMapping = (ExportColumn, Vec<usize>);
 
-fn open(path: &Path) -> Result<ParquetRecordBatchReaderBuilder<File>, RewriteError> {
+pub fn open(path: &Path) -> Result<ParquetRecordBatchReaderBuilder<File>, RewriteError> {
     Ok(ParquetRecordBatchReaderBuilder::try_new(File::open(path)?)?)
 }
 
@@ -90,13 +91,14 @@ pub fn rewrite(
     let mut writer = ArrowWriter::try_new(file, schema.clone(), Some(writer_properties()))?;
     for batch in open(from)?.build()? {
         let batch = batch?;
-        let arrays = mappings.iter().map(|(column, index)| {
-            let Some(index) = index else {
-                let data_type = column.column_type.data_type();
-                return Ok(new_null_array(&data_type, batch.num_rows()));
-            };
-            convert_exactly(batch.column(*index), column.column_type)
-                .ok_or_else(|| ArrowError::CastError(format!("{} has changed", column.name)))
+        let arrays = mappings.iter().map(|(column, indices)| {
+            let mut values = new_null_array(&column.column_type.data_type(), batch.num_rows());
+            for index in indices {
+                let converted = convert_exactly(batch.column(*index), column.column_type)
+                    .ok_or_else(|| ArrowError::CastError(format!("{} has changed", column.name)))?;
+                values = storage::or_else(&converted, &values)?;
+            }
+            Ok::<_, ArrowError>(values)
         });
         let arrays = arrays.collect::<Result<_, _>>()?;
         writer.write(&RecordBatch::try_new(schema.clone(), arrays)?)?;
@@ -128,7 +130,8 @@ fn map_columns(
         }
     }
     let current = layout.current().iter();
-    let mut mappings: Vec<ColumnMapping> = current.map(|column| (column.clone(), None)).collect();
+    let mut mappings: Vec<ColumnMapping> =
+        current.map(|column| (column.clone(), Vec::new())).collect();
     let mut new_fallbacks = Vec::new();
     for (index, column) in columns.iter().enumerate() {
         if !has_values[index] {
@@ -143,9 +146,8 @@ fn map_columns(
             fallback
         };
         match mappings.iter_mut().find(|(column, _)| *column == target) {
-            Some((_, Some(_))) => return Err(RewriteError::ForeignColumn(column.name.clone())),
-            Some((_, source)) => *source = Some(index),
-            None => mappings.push((target, Some(index))),
+            Some((_, indices)) => indices.push(index),
+            None => mappings.push((target, vec![index])),
         }
     }
     // An empty column may be what gives a dropped field its type. Without it, the next export would find another layout.
@@ -154,9 +156,12 @@ fn map_columns(
             && main.column_type == column.column_type
             && mappings.iter().all(|(mapped, _)| mapped != main)
         {
-            mappings.push((main.clone(), None));
+            mappings.push((main.clone(), Vec::new()));
         }
     }
+    // Likewise, the last column of a dropped field is taken for its main one.
+    mappings[layout.current().len()..]
+        .sort_by_key(|(column, _)| layout.main_column(&column.source) == Some(column));
     Ok((mappings, new_fallbacks))
 }
 

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::rc::Rc;
 
-use node::export::ExportColumn;
+use node::export::{ExportColumn, PolicyLifetime};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::day::DayFile;
 use crate::output::Failed;
 use crate::store::Store;
 
@@ -20,12 +21,18 @@ pub struct CopyState {
     pub timestamps: String,
     /// The exported days by key, with the state of their points at the time; empty if it is unknown.
     pub days: BTreeMap<String, String>,
-    /// Days whose points have expired in the node, or are about to. Their files keep their points.
+    /// Days of which any point may have expired in the node. Their files keep their points.
     #[serde(default)]
     pub expired: BTreeSet<String>,
+    /// Days of which the points before a time, in nanoseconds, may have expired. Their files keep these points.
+    #[serde(default)]
+    pub partly_expired: BTreeMap<String, i64>,
     /// The creation versions of the exported databases.
     #[serde(default)]
     pub databases: BTreeMap<String, u64>,
+    /// The policies at the time of the last export, by database and name.
+    #[serde(default)]
+    pub policies: BTreeMap<String, BTreeMap<String, PolicyLifetime>>,
     #[serde(default)]
     pub columns: FileColumns,
 }
@@ -53,6 +60,32 @@ impl CopyState {
         })
     }
 
+    /// Records that the points of a file before a time may have expired. That stays true whatever becomes of its policy.
+    pub fn note_expiry(&mut self, file: &DayFile, before_ns: i64) {
+        let (key, (start, end)) = (file.key(), file.time_range());
+        if before_ns >= end || self.expired.contains(&key) {
+            self.partly_expired.remove(&key);
+            self.expired.insert(key);
+        } else if before_ns > start {
+            let known = self.partly_expired.entry(key).or_insert(before_ns);
+            *known = before_ns.max(*known);
+        }
+    }
+
+    /// The time before which the points of a file must be kept, in nanoseconds; `None` if none have expired.
+    pub fn expired_before(&self, key: &str) -> Option<i64> {
+        let whole_day = self.expired.contains(key).then_some(i64::MAX);
+        whole_day.or_else(|| self.partly_expired.get(key).copied())
+    }
+
+    /// Forgets the files for which `keep` returns false.
+    pub fn retain(&mut self, keep: impl Fn(&str) -> bool) {
+        self.days.retain(|key, _| keep(key));
+        self.expired.retain(|key| keep(key));
+        self.partly_expired.retain(|key, _| keep(key));
+        self.columns.retain(keep);
+    }
+
     pub fn write(&self, store: &Store) -> Result<(), Failed> {
         store.put(STATE_KEY, &mut |path| {
             fs::write(path, serde_json::to_vec(self)?)?;
@@ -75,7 +108,7 @@ impl FileColumns {
         self.by_key.remove(key);
     }
 
-    pub fn retain(&mut self, keep: impl Fn(&str) -> bool) {
+    fn retain(&mut self, keep: impl Fn(&str) -> bool) {
         self.by_key.retain(|key, _| keep(key));
     }
 
