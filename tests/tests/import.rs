@@ -444,6 +444,17 @@ fn csv_summary_counts_what_is_stored_and_lost_values_exit_with_3() {
         "{uploaded}"
     );
     assert_eq!(place.rows("SELECT * FROM upload").len(), 2);
+    for mistake in [
+        "dry_run=1",
+        "dry-run=true",
+        "time_zone=UTC",
+        "accounting=yes",
+    ] {
+        let reply = place
+            .client()
+            .send("POST", &format!("{url}&{mistake}"), &[], &body[..]);
+        assert_eq!(reply.expect("a response").status, 400, "{mistake}");
+    }
 }
 
 #[test]

@@ -14,7 +14,7 @@ use tower::{Service, ServiceExt};
 use super::Answer;
 use super::error::HttpError;
 use super::ping;
-use super::request::Received;
+use super::request::{Parameters, Received};
 use super::write;
 
 /// `POST /api/v1/import?db=…`.
@@ -31,6 +31,8 @@ pub async fn handle(
         request.parameters.get("db").unwrap_or_default(),
         &target.database,
     )?;
+    check_names(&request.parameters)?;
+    let is_dry_run = request.parameters.flag("dry_run")?;
     let file = request.plain_file().await?;
     let options = OPTIONS.iter().filter_map(|name| {
         let given = request.parameters.get(&name.replace('-', "_"));
@@ -58,7 +60,6 @@ pub async fn handle(
         format: BodyFormat::LineProtocol,
         body: Bytes::new(),
     };
-    let is_dry_run = request.asks("dry_run");
     let runtime = Handle::current();
     let uploaded = tokio::task::spawn_blocking(move || {
         if is_dry_run {
@@ -76,6 +77,30 @@ pub async fn handle(
     let uploaded = uploaded.await.map_err(|_| HttpError::Broken)?;
     let uploaded = uploaded.map_err(|error| HttpError::Body(error.to_string()))?;
     Ok(ping::json(StatusCode::OK, &json!(uploaded)))
+}
+
+/// A misspelt `dry_run` or `timezone` would store points that are hard to remove.
+fn check_names(parameters: &Parameters) -> Result<(), HttpError> {
+    const OTHERS: [&str; 8] = [
+        "db",
+        "rp",
+        "u",
+        "p",
+        "consistency",
+        "pretty",
+        "dry_run",
+        "file_name",
+    ];
+    let is_known = |name: &str| {
+        OTHERS.contains(&name)
+            || OPTIONS
+                .iter()
+                .any(|option| option.replace('-', "_") == name)
+    };
+    match parameters.names().find(|name| !is_known(name)) {
+        Some(name) => Err(HttpError::Parameter(format!("unknown parameter {name:?}"))),
+        None => Ok(()),
+    }
 }
 
 async fn store(mut service: Authorize<WriteService>, request: WriteRequest) -> Decision {

@@ -66,7 +66,7 @@ pub async fn handle(
     let query = parse_query_with_params(text, &params)
         .inspect_err(|error| statements.not_parsed(error))
         .map_err(|error| HttpError::Parse(error.to_string()))?;
-    if read_only::is_requested(parameters)?
+    if parameters.flag("read_only")?
         && let Some(refusal) = read_only::refusal(&query)
     {
         return Err(refusal);

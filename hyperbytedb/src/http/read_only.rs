@@ -4,22 +4,6 @@ use influxql::ast::{Query, Statement};
 use query::kind::{Effect, kind_of};
 
 use super::error::HttpError;
-use super::request::Parameters;
-
-/// Returns true if any `read_only` parameter is `true`, so that a form cannot undo what a proxy has added to the URL.
-///
-/// # Errors
-/// When a value is neither `true` nor `false`.
-pub fn is_requested(parameters: &Parameters) -> Result<bool, HttpError> {
-    let mut values = parameters.all("read_only");
-    values.try_fold(false, |is_requested, value| match value {
-        "true" => Ok(true),
-        "false" => Ok(is_requested),
-        _ => Err(HttpError::Parameter(format!(
-            "read_only must be true or false, not {value:?}"
-        ))),
-    })
-}
 
 /// The refusal of a query's first statement that would change something, if it has one. It names only the kind of the
 /// statement, whose text may contain a password.

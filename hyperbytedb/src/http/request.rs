@@ -176,6 +176,24 @@ impl Parameters {
             .map(|(_, value)| value.as_str())
     }
 
+    /// Returns true if any value of a parameter is `true`, so that a form cannot undo what a proxy has added to the URL.
+    ///
+    /// # Errors
+    /// When a value is neither `true` nor `false`.
+    pub fn flag(&self, name: &str) -> Result<bool, HttpError> {
+        self.all(name).try_fold(false, |is_set, value| match value {
+            "true" => Ok(true),
+            "false" => Ok(is_set),
+            _ => Err(HttpError::Parameter(format!(
+                "{name} must be true or false, not {value:?}"
+            ))),
+        })
+    }
+
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|(name, _)| name.as_str())
+    }
+
     /// All values of a parameter, including empty ones in the URL.
     pub fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         let pairs = self.0.iter().filter(move |(key, _)| key == name);

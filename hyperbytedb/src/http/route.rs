@@ -371,13 +371,13 @@ operations may change between versions, so use the commands of the node's versio
     },
     Route {
         class: Class::Write,
-        about: "Writes a file of line protocol or CSV to `db`, with the options of `hyperbytedb import` as parameters: \
+        about: "Writes a file of line protocol or CSV to `db` and `rp`, with the options of `hyperbytedb import` as parameters: \
 `measurement`, `tags`, `time`, `time_format`, `timezone`, `ambiguous_time`, `period_start=true`, `columns`, `skip_rows`, \
 `delimiter`, `decimal`, `accounting=true`, `missing`, `types`, `encoding`, `precision` and `csv=true`. `file_name` gives the \
 default measurement. The response says how many lines were `written`, why others were `refused`, and has `warnings`. For CSV, \
 `csv` counts the `rows` read, the `points` and `values` stored, the points `replaced`, and the `conflicts` among them, in which a \
 value was lost. \
-`dry_run=true` shows the first points and writes nothing.",
+`dry_run=true` shows the first points and writes nothing. An unknown parameter is an error.",
         example: r#"printf 'time,city,temperature\n2025-12-22 00:00,Oslo,3.5\n' | curl --fail --data-binary @- \
   "$HYPERBYTEDB_URL/api/v1/import?db=home&measurement=weather&tags=city""#,
         ..Route::new("/api/v1/import", "POST", Action::Import)

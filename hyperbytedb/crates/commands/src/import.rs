@@ -241,9 +241,9 @@ impl Import {
         };
         input.keep(text)?;
         let open = || input.open().map(|text| text.text).map_err(io::Error::other);
-        let plan = Plan::new(open, &options).map_err(|error| input.failed(error))?;
+        let plan = Plan::new(&open, &options).map_err(|error| input.failed(error))?;
         take(Found {
-            pieces: &mut Rows::new(&plan, open()?)?,
+            pieces: &mut Rows::new(plan.points(open()?)?),
             length: None,
             precision: "ns",
             notes: plan.notes(),
@@ -341,8 +341,12 @@ impl Import {
             count(written, "line"),
             began.elapsed().as_secs_f64()
         ));
-        let counts = pieces.csv_counts();
-        if let Some(counts) = counts.as_ref().filter(|_| undone.broken.is_none()) {
+        let counts = if undone.broken.is_none() {
+            pieces.finish_csv()?
+        } else {
+            None
+        };
+        if let Some(counts) = &counts {
             let mut rejections = shared.rejections.into_inner();
             rejections.is_incomplete |= was_incomplete;
             let summary = CsvSummary::new(counts, &rejections);
@@ -433,12 +437,11 @@ fn preview(pieces: &mut dyn Pieces) -> Result<(), Failed> {
         }
     }
     print(&String::from_utf8_lossy(&points));
-    if let Some(conflicts) = pieces
-        .csv_counts()
-        .and_then(|counts| counts.overwrites.conflicts)
-    {
-        warn(&conflicts.to_string());
-    }
+    pieces
+        .finish_csv()?
+        .iter()
+        .flat_map(summary::forecast)
+        .for_each(|warning| warn(&warning));
     warn("dry run: nothing was written");
     Ok(())
 }

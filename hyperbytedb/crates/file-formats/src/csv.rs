@@ -5,9 +5,7 @@
 //!
 //! 1. The survey ([`Plan::new`]) determines the time format, the decimal separator and the type of each field. If the
 //!    file leaves one of them open, it fails with an error that names the column and the option that settles it.
-//! 2. If some rows may belong to the same point, another pass counts the [`Overwrites`] exactly. Files in which the
-//!    times of each series only rise or only fall skip this pass.
-//! 3. The conversion ([`Plan::points`]) turns each row into a line of line protocol.
+//! 2. The conversion ([`Plan::points`]) turns each row into a line of line protocol, and counts the [`Overwrites`].
 //!
 //! Memory does not grow with the number of rows.
 
@@ -33,6 +31,8 @@ mod value;
 #[cfg(test)]
 mod tests;
 
+use std::io::BufRead;
+
 use ::points::FieldType;
 
 pub(crate) use dialect::Dialect;
@@ -40,9 +40,13 @@ pub use error::{Cell, CsvError, RowError};
 pub use number::DecimalMark;
 pub use overwrites::{Conflicts, Overwrites};
 pub use plan::Plan;
-pub use points::{ConvertedRow, Points, RowCounts};
+pub use points::{ConvertedRow, CsvCounts, Points, RowCounts};
 pub use series::format_series;
 pub use time::Occurrence;
+
+/// A UTF-8 text. It is not a type parameter, because the loops over its cells would then be compiled with the calling
+/// crate, which is optimized less.
+pub type Source<'a> = Box<dyn BufRead + 'a>;
 
 /// The options of an import. What they leave open is derived from the file if that is unambiguous.
 #[derive(Debug, Clone, Default)]

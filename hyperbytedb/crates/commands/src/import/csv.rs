@@ -1,15 +1,14 @@
 //! CSV as a source of points: its command-line options and its rows.
 
-use std::io::{self, BufRead};
+use std::io;
 
 use clap::Args;
-use file_formats::csv::{DecimalMark, Occurrence};
-use file_formats::{CsvError, CsvOptions, Plan, Points};
+use file_formats::csv::{CsvCounts, DecimalMark, Occurrence};
+use file_formats::{CsvError, CsvOptions, Points};
 use points::FieldType;
 
 use super::lines::{Piece, Pieces};
 use super::progress::Place;
-use super::summary::CsvCounts;
 
 /// Options for CSV files. Options that are not given are detected from the file where that is unambiguous.
 #[derive(Debug, Clone, Default, PartialEq, Args)]
@@ -167,24 +166,18 @@ impl CsvArguments {
 }
 
 /// The rows of a file.
-pub struct Rows<'a, R> {
-    plan: &'a Plan,
-    points: Points<'a, R>,
+pub struct Rows<'a> {
+    points: Points<'a>,
     line: u64,
 }
 
-impl<'a, R: BufRead> Rows<'a, R> {
-    pub fn new(plan: &'a Plan, source: R) -> Result<Self, CsvError> {
-        let points = plan.points(source)?;
-        Ok(Self {
-            plan,
-            points,
-            line: 0,
-        })
+impl<'a> Rows<'a> {
+    pub fn new(points: Points<'a>) -> Self {
+        Self { points, line: 0 }
     }
 }
 
-impl<R: BufRead> Pieces for Rows<'_, R> {
+impl Pieces for Rows<'_> {
     fn next(&mut self, points: &mut Vec<u8>) -> io::Result<Option<(u64, Piece)>> {
         let next = self.points.next(points).map_err(|error| match error {
             CsvError::Read(error) => error,
@@ -215,10 +208,7 @@ impl<R: BufRead> Pieces for Rows<'_, R> {
         Ok(())
     }
 
-    fn csv_counts(&self) -> Option<CsvCounts> {
-        Some(CsvCounts {
-            rows: self.points.counts(),
-            overwrites: self.plan.overwrites().clone(),
-        })
+    fn finish_csv(&mut self) -> Result<Option<CsvCounts>, CsvError> {
+        self.points.finish().map(Some)
     }
 }

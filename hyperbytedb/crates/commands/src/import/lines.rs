@@ -2,10 +2,10 @@
 
 use std::io::{self, BufRead, Cursor, Read};
 
+use file_formats::csv::{CsvCounts, CsvError};
 use points::line_protocol::is_whole;
 
 use super::progress::Place;
-use super::summary::CsvCounts;
 
 /// The next element of a file.
 #[derive(Debug, PartialEq, Eq)]
@@ -37,9 +37,12 @@ pub trait Pieces {
     /// When the file cannot be read.
     fn skip_to(&mut self, place: Place) -> io::Result<()>;
 
-    /// The rows and values that were read so far, if the file is CSV.
-    fn csv_counts(&self) -> Option<CsvCounts> {
-        None
+    /// If the file is CSV, reads it to its end and accounts for its rows.
+    ///
+    /// # Errors
+    /// When the file cannot be read.
+    fn finish_csv(&mut self) -> Result<Option<CsvCounts>, CsvError> {
+        Ok(None)
     }
 }
 

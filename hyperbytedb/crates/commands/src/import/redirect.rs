@@ -13,7 +13,7 @@ pub enum RedirectError {
     SeveralDatabases(String, String),
     #[error(
         "the file contains the retention policies {0:?} and {1:?}, and --rp would merge them: leave out --rp, or export \
-         one policy at a time"
+         one policy at a time. The points of the first are written"
     )]
     SeveralPolicies(String, String),
     #[error("{0}: not run, because --db cannot be applied to it; run it with `hyperbytedb query`")]

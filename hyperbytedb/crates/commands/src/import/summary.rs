@@ -2,17 +2,11 @@
 
 use std::fmt;
 
-use file_formats::csv::{Overwrites, RowCounts};
+use file_formats::csv::CsvCounts;
 use points::{DecodeOptions, decode};
 use serde::Serialize;
 
 use super::super::output::count;
-
-/// What the conversion of a file has counted.
-pub struct CsvCounts {
-    pub rows: RowCounts,
-    pub overwrites: Overwrites,
-}
 
 /// The lines that were sent and that the node rejected.
 #[derive(Debug, Default)]
@@ -121,4 +115,21 @@ impl fmt::Display for CsvSummary {
         }
         Ok(())
     }
+}
+
+/// What an import of the file would not store.
+pub fn forecast(counts: &CsvCounts) -> Vec<String> {
+    let invalid = counts.rows.rows - counts.rows.converted_rows - counts.rows.empty_rows;
+    let invalid =
+        (invalid > 0).then(|| format!("{} of the file would be refused", count(invalid, "row")));
+    invalid
+        .into_iter()
+        .chain(
+            counts
+                .overwrites
+                .conflicts
+                .as_ref()
+                .map(ToString::to_string),
+        )
+        .collect()
 }

@@ -12,7 +12,7 @@ use super::lines::Piece;
 use super::order::Ended;
 use super::refused::Refused;
 use super::send::{Line, Sender, Shared};
-use super::summary::CsvSummary;
+use super::summary::{CsvSummary, forecast};
 use super::{Found, Import};
 
 /// The options of `hyperbytedb import` that say how a file is read.
@@ -131,6 +131,9 @@ impl Upload {
                     Some((_, piece)) => warn_of_export(&piece, &mut shown.warnings),
                 }
             }
+            shown
+                .warnings
+                .extend(found.pieces.finish_csv()?.iter().flat_map(forecast));
             shown.refused = shown.reasons.len() as u64;
             Ok(())
         })
@@ -145,10 +148,15 @@ impl Upload {
             let shared = Shared::new(Refused::default(), Ended::new(None));
             write_all(found, &shared, write, &mut uploaded.warnings)?;
             let rejections = shared.rejections.into_inner();
-            uploaded.csv = found
-                .pieces
-                .csv_counts()
-                .map(|counts| CsvSummary::new(&counts, &rejections));
+            if let Some(counts) = found.pieces.finish_csv()? {
+                uploaded.csv = Some(CsvSummary::new(&counts, &rejections));
+                uploaded.warnings.extend(
+                    counts
+                        .overwrites
+                        .conflicts
+                        .map(|conflicts| conflicts.to_string()),
+                );
+            }
             uploaded.warnings.extend(
                 uploaded
                     .csv
@@ -179,13 +187,6 @@ impl Upload {
         let mut uploaded = Uploaded::default();
         import.read(&mut input, &mut |mut found| {
             uploaded.warnings = std::mem::take(&mut found.notes);
-            let conflicts = found
-                .pieces
-                .csv_counts()
-                .and_then(|counts| counts.overwrites.conflicts);
-            uploaded
-                .warnings
-                .extend(conflicts.map(|conflicts| conflicts.to_string()));
             take(&mut found, &mut uploaded)
         })?;
         Ok(uploaded)

@@ -154,8 +154,11 @@ impl Annotations {
         let is_replaced =
             |old: &Column| old.name == column.name || is_nameless && old.role == column.role;
         if let Some(index) = self.added.iter().position(is_replaced) {
+            if index >= self.used {
+                return Err(format!("the column {:?} is added twice", column.name));
+            }
             self.added.remove(index);
-            self.used -= usize::from(index < self.used);
+            self.used -= 1;
         }
         self.added.push(column);
         Ok(Scope::FollowingRows)

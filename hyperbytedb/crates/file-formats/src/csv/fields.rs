@@ -46,6 +46,8 @@ pub(super) struct Field {
     pub(super) field_type: Option<FieldType>,
     pub(super) is_type_given: bool,
     has_numbers: bool,
+    /// True if a number such as `1,234.5` or `1,234,567` shows that thousands are grouped.
+    has_certain_groups: bool,
     integer: Option<Cell>,
     requires: ByMark,
     ambiguous: ByMark,
@@ -73,7 +75,11 @@ impl Field {
             Some(NumberShape::Integer) if exceeds_float(number) => &mut self.exceeds_float,
             Some(NumberShape::Integer) if has_leading_zero(number) => &mut self.leading_zero,
             Some(NumberShape::Integer) => &mut self.integer,
-            Some(NumberShape::Requires(mark)) => self.requires.slot(mark),
+            Some(NumberShape::Requires(mark)) => {
+                self.has_certain_groups |=
+                    number.len() > 6 && number.contains(mark.opposite().symbol());
+                self.requires.slot(mark)
+            }
             Some(NumberShape::Ambiguous(mark)) => self.ambiguous.slot(mark),
             Some(NumberShape::Triple(mark)) => self.triple.slot(mark),
             Some(NumberShape::Groups(_)) => &mut self.groups,
@@ -125,17 +131,23 @@ impl Field {
 
     /// A number that cannot safely be read with the decimal separator that other columns use.
     ///
-    /// Dropping a separator multiplies a value by 1,000, so the column itself must support that: it has the decimal
-    /// separator too, or whole numbers. A column of coordinates such as `52.520` in a German file has neither.
+    /// Dropping a separator multiplies a value by 1,000, so the column itself must support that: it has numbers
+    /// that are certainly grouped, or whole ones. A column of coordinates such as `52.520` in a German file has neither.
     fn doubtful_number(&self, mark: DecimalMark) -> Option<&Cell> {
-        let other = match mark {
-            DecimalMark::Point => DecimalMark::Comma,
-            DecimalMark::Comma => DecimalMark::Point,
-        };
+        let other = mark.opposite();
         let contrary = self.requires.get(other).or(self.triple.get(other));
-        let grouped = self.ambiguous.get(other).filter(|_| self.integer.is_none());
-        let unsupported = self.triple.get(mark).or(grouped);
-        contrary.or(unsupported.filter(|_| self.requires.get(mark).is_none()))
+        let unsupported = self
+            .triple
+            .get(mark)
+            .or(self.grouped_number(mark).filter(|_| self.integer.is_none()));
+        contrary.or(unsupported.filter(|_| !self.has_certain_groups))
+    }
+
+    /// A number such as `1,234` whose separator is dropped with this decimal separator.
+    pub(super) fn grouped_number(&self, mark: DecimalMark) -> Option<&Cell> {
+        self.ambiguous
+            .get(mark.opposite())
+            .filter(|_| !self.has_certain_groups)
     }
 }
 

@@ -1,5 +1,7 @@
 //! Finds the delimiter and the header at the start of a file.
 
+use std::cmp::Reverse;
+
 use super::number::NumberShape;
 use super::record::{Record, RecordReader};
 use super::table::{find_column, is_time_name, unique_names};
@@ -63,7 +65,15 @@ impl Layout {
                 ..layout
             });
         }
-        let dialect = Dialect::detect(&rest);
+        let dialect = match Dialect::detect(&rest) {
+            // The column `name` is not the measurement then, and must not be lost.
+            Dialect::InfluxV1
+                if options.measurement.is_some() && rest.starts_with("name,time,") =>
+            {
+                Dialect::Plain
+            }
+            dialect => dialect,
+        };
         if dialect != Dialect::Plain {
             // A bar separates a name from its type here.
             let usable = samples
@@ -80,10 +90,13 @@ impl Layout {
         let headers = samples
             .iter()
             .filter_map(|sample| Some((sample, sample.header(options)?)));
-        let Some((sample, header)) = headers.max_by_key(|(_, header)| header.width()) else {
+        let rank = |(_, (header, has_data)): &(&Sample, (&Record, bool))| {
+            (*has_data, Reverse(header.line), header.width())
+        };
+        let Some((sample, (header, _))) = headers.max_by_key(rank) else {
             return Err(missing_header(&samples, options));
         };
-        if sample.has_data_above(header.line) {
+        if samples.iter().any(|sample| sample.has_data_above(header)) {
             return Err(CsvError::DataAboveHeader {
                 line: skipped_lines + header.line,
             });
@@ -99,7 +112,7 @@ impl Layout {
 
 impl Sample {
     fn new(text: &str, delimiter: u8) -> Self {
-        let mut reader = RecordReader::new(text.as_bytes(), delimiter, Dialect::Plain);
+        let mut reader = RecordReader::new(Box::new(text.as_bytes()), delimiter, Dialect::Plain);
         let mut rows = Vec::new();
         let mut record = Record::default();
         // With the wrong delimiter, quoting looks broken. With the right one, the survey reports it.
@@ -119,8 +132,9 @@ impl Sample {
             .map_or(0, Record::len)
     }
 
-    /// Returns true if two successive rows above a line each have a time and a number. Titles and metadata rarely do.
-    fn has_data_above(&self, line: u64) -> bool {
+    /// Returns true if rows above the header have a time and a number. One such row may be metadata, unless it starts with
+    /// the time and fits the header.
+    fn has_data_above(&self, header: &Record) -> bool {
         let is_data = |row: &Record| {
             let is_number = |cell: &&str| NumberShape::detect(cell).is_some() && cell.len() < 10;
             let is_time = |cell: &str| {
@@ -128,14 +142,18 @@ impl Sample {
                     && cell.starts_with(|first: char| first.is_ascii_digit())
                     && !is_number(&cell)
             };
-            row.line < line && row.cells().any(is_time) && row.cells().any(|cell| is_number(&cell))
+            row.line < header.line
+                && row.cells().any(is_time)
+                && row.cells().any(|cell| is_number(&cell))
         };
+        let fits_header = |row: &Record| row.len() == header.len() && resembles_time(row.cell(0));
         self.rows.windows(2).any(|pair| pair.iter().all(is_data))
+            || self.rows.iter().any(|row| is_data(row) && fits_header(row))
     }
 
     /// The first row that names the time column and has data below it. A title such as `Date,2026-01-31` also names
-    /// the time, but has none.
-    fn header(&self, options: &CsvOptions) -> Option<&Record> {
+    /// the time, but has none. If no such row has data, returns the first with `false`.
+    fn header(&self, options: &CsvOptions) -> Option<(&Record, bool)> {
         let rows = self.rows.iter().enumerate();
         let candidates = rows.filter_map(|(index, row)| Some((index, time_column(row, options)?)));
         let has_data = |(index, time): &(usize, usize)| {
@@ -151,7 +169,7 @@ impl Sample {
             .clone()
             .find(has_data)
             .or_else(|| candidates.clone().next());
-        found.map(|(index, _)| &self.rows[index])
+        found.map(|candidate| (&self.rows[candidate.0], has_data(&candidate)))
     }
 }
 

@@ -10,7 +10,7 @@ pub enum DecimalMark {
 }
 
 impl DecimalMark {
-    fn symbol(self) -> char {
+    pub(super) fn symbol(self) -> char {
         match self {
             Self::Point => '.',
             Self::Comma => ',',
@@ -18,7 +18,7 @@ impl DecimalMark {
     }
 
     /// The thousands separator that goes with this decimal separator.
-    fn opposite(self) -> Self {
+    pub(super) fn opposite(self) -> Self {
         match self {
             Self::Point => Self::Comma,
             Self::Comma => Self::Point,
@@ -178,6 +178,18 @@ pub(super) fn from_accounting(text: &str) -> Option<String> {
     let digits = text.strip_suffix('-').or_else(enclosed)?.trim();
     let negative = format!("-{digits}");
     NumberShape::detect(&negative).map(|_| negative)
+}
+
+/// Shortens `-999.0` to `-999`. Three zeros stay, because they may be thousands.
+pub(super) fn without_zero_fraction(text: &str) -> &str {
+    match split_simple(text) {
+        Some((_, Some(_), fraction))
+            if fraction.len() != 3 && fraction.bytes().all(|digit| digit == b'0') =>
+        {
+            &text[..text.len() - fraction.len() - 1]
+        }
+        _ => text,
+    }
 }
 
 /// Returns true for a whole number with a leading zero, as in a postal code.

@@ -1,8 +1,8 @@
 //! Counts the rows that replace values of earlier rows, exactly and in bounded memory.
 //!
 //! The survey keeps the time range of each series. A row outside that range starts a new point, so sorted files need
-//! nothing more. Any other row is a suspect, and sets a bit in a Bloom filter. If there are suspects, another pass
-//! collects the values of all rows that match the filter, sorts them by series, time and line, and compares neighbours.
+//! nothing more. Any other row is a suspect, and sets a bit in a Bloom filter. The conversion collects the values of
+//! all rows that match the filter. At the end they are sorted by series, time and line, and neighbours are compared.
 
 use std::collections::HashMap;
 use std::fmt;

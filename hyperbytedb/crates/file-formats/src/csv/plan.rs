@@ -1,15 +1,15 @@
 //! How a file is read, as determined before anything is written.
 
-use std::io::{self, BufRead, BufReader, Cursor, Read};
+use std::io::{self, BufReader, Cursor, Read};
 
 use super::header::Layout;
-use super::overwrites::{ConflictCause, OverwriteCounter};
+use super::overwrites::ConflictCause;
 use super::points::Points;
-use super::rows::{RowKind, RowReader};
+use super::rows::RowReader;
 use super::survey::Survey;
 use super::time::Zone;
 use super::value::Notation;
-use super::{CsvError, CsvOptions, DecimalMark, Dialect, Overwrites};
+use super::{CsvError, CsvOptions, DecimalMark, Dialect, Source};
 
 /// The header must start within this many bytes.
 const HEAD_BYTES: u64 = 256 << 10;
@@ -21,7 +21,6 @@ pub struct Plan {
     zone_option: Option<Zone>,
     pub(super) survey: Survey,
     pub(super) notation: Notation,
-    overwrites: Overwrites,
 }
 
 impl Plan {
@@ -29,8 +28,8 @@ impl Plan {
     ///
     /// # Errors
     /// When the text cannot be read or is ambiguous, or an option does not fit it.
-    pub fn new<R: BufRead>(
-        mut open: impl FnMut() -> io::Result<R>,
+    pub fn new<'a>(
+        open: &dyn Fn() -> io::Result<Source<'a>>,
         options: &CsvOptions,
     ) -> Result<Self, CsvError> {
         let find_zone = |name: &str| {
@@ -49,7 +48,7 @@ impl Plan {
         let layout = Layout::detect(&head, options)?;
         let source = BufReader::with_capacity(64 << 10, Cursor::new(head).chain(source));
         let survey = Survey::run(
-            RowReader::new(source, layout, options, zone_option)?,
+            RowReader::new(Box::new(source), layout, options, zone_option)?,
             options,
         )?;
         // Programs write a decimal point whatever the language of their user.
@@ -57,7 +56,7 @@ impl Plan {
         let mark = options
             .decimal
             .map_or_else(|| survey.fields.infer_mark(default_mark), Ok)?;
-        let mut plan = Self {
+        let plan = Self {
             options: options.clone(),
             layout,
             zone_option,
@@ -66,56 +65,33 @@ impl Plan {
                 mark,
                 accounting: options.accounting,
             },
-            overwrites: Overwrites::default(),
         };
-        if !plan.survey.timeline.suspects.is_empty() {
-            plan.overwrites = plan.count_overwrites(open()?)?;
-        }
-        plan.check_forgotten_tags()?;
+        plan.check_forgotten_tags(open)?;
         Ok(plan)
-    }
-
-    fn count_overwrites<R: BufRead>(&self, source: R) -> Result<Overwrites, CsvError> {
-        let timeline = &self.survey.timeline;
-        let mut reader = self.reader(source)?;
-        let mut converter = self.converter();
-        let mut counter = OverwriteCounter::new();
-        let mut line = Vec::new();
-        while let Some(kind) = reader.next()? {
-            let row = &reader.row;
-            let time = matches!(kind, RowKind::Data)
-                .then(|| converter.time(row).ok())
-                .flatten();
-            let Some(time) = time.filter(|time| timeline.suspects.contains(row.series.hash, *time))
-            else {
-                continue;
-            };
-            line.clear();
-            // A rejected row replaces nothing.
-            if let Ok(values) = converter.write(row, time, &mut line) {
-                counter.push(row.series.hash, time, row.record.line, &values.stored)?;
-            }
-        }
-        counter.finish(self.survey.zone, timeline.has_time_of_day)
     }
 
     /// Fails if nobody has named the tags and many rows conflict. One of the fields is then most likely a tag, such as
     /// the number of a sensor, or a part of the time, and storing it as a field would have to be undone.
-    fn check_forgotten_tags(&self) -> Result<(), CsvError> {
-        let may_have_tags = !self.survey.knows_tags && self.survey.fields.all.len() > 1;
-        match &self.overwrites.conflicts {
+    fn check_forgotten_tags<'a>(
+        &self,
+        open: &dyn Fn() -> io::Result<Source<'a>>,
+    ) -> Result<(), CsvError> {
+        let survey = &self.survey;
+        if survey.knows_tags || survey.fields.all.len() < 2 || survey.timeline.suspects.is_empty() {
+            return Ok(());
+        }
+        match self.points(open()?)?.finish()?.overwrites.conflicts {
             Some(conflicts)
-                if may_have_tags
-                    && conflicts.cause != ConflictCause::ClockChange
-                    && conflicts.rows * 10 >= self.survey.rows =>
+                if conflicts.cause != ConflictCause::ClockChange
+                    && conflicts.rows * 10 >= survey.rows =>
             {
-                Err(CsvError::Conflicts(conflicts.clone()))
+                Err(CsvError::Conflicts(conflicts))
             }
             _ => Ok(()),
         }
     }
 
-    pub(super) fn reader<R: BufRead>(&self, source: R) -> Result<RowReader<'_, R>, CsvError> {
+    pub(super) fn reader<'a>(&'a self, source: Source<'a>) -> Result<RowReader<'a>, CsvError> {
         RowReader::new(source, self.layout, &self.options, self.zone_option)
     }
 
@@ -130,20 +106,28 @@ impl Plan {
         title
             .into_iter()
             .chain(self.survey.notes.0.iter().cloned())
+            .chain(self.thousands_note())
             .collect()
     }
 
-    /// How the rows of the file overlap.
-    #[must_use]
-    pub fn overwrites(&self) -> &Overwrites {
-        &self.overwrites
+    /// A wrong guess here is off by a factor of 1,000, so the user should see the reading.
+    fn thousands_note(&self) -> Option<String> {
+        let mut fields = self
+            .survey
+            .fields
+            .numeric()
+            .filter(|_| self.options.decimal.is_none());
+        fields.find_map(|field| {
+            let cell = field.grouped_number(self.notation.mark)?;
+            Some(format!("column {:?}: the separator in {cell} is read as marking thousands; --decimal changes that", field.name))
+        })
     }
 
     /// Reads the text again and returns its points.
     ///
     /// # Errors
     /// When the text cannot be read.
-    pub fn points<R: BufRead>(&self, source: R) -> Result<Points<'_, R>, CsvError> {
+    pub fn points<'a>(&'a self, source: Source<'a>) -> Result<Points<'a>, CsvError> {
         Points::new(self, source)
     }
 }

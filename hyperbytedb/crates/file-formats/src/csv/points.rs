@@ -1,21 +1,20 @@
 //! The last pass over a file: converts rows to line protocol.
 
-use std::io::BufRead;
-
 use points::line_protocol::{FieldValue, write_line};
 
 use super::error::excerpt;
 use super::fields::FieldCache;
+use super::overwrites::OverwriteCounter;
 use super::row::RowBuffer;
 use super::rows::{RowKind, RowReader};
 use super::time::{Instant, Occurrence, TimeError};
 use super::value::Syntax;
-use super::{CsvError, Plan, RowError};
+use super::{CsvError, Overwrites, Plan, RowError, Source};
 
 /// The line number of a row, and the error if the row is not a point.
 pub type ConvertedRow = (u64, Result<(), RowError>);
 
-/// What has become of the rows that were read so far.
+/// What has become of the rows of a file.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RowCounts {
     /// All rows of data.
@@ -26,25 +25,37 @@ pub struct RowCounts {
     pub empty_rows: u64,
     /// The values in converted rows.
     pub values: u64,
-    /// The cells of fields with NaN or a marker of a missing value.
+    /// The cells with NaN or a marker of a missing value.
     pub missing_values: u64,
     pub has_unsigned_values: bool,
 }
 
+/// What has become of the rows of a file, and how they overlap.
+#[derive(Debug)]
+pub struct CsvCounts {
+    pub rows: RowCounts,
+    pub overwrites: Overwrites,
+}
+
 /// The points of a file.
-pub struct Points<'a, R> {
-    reader: RowReader<'a, R>,
+pub struct Points<'a> {
+    reader: RowReader<'a>,
+    overwrites: OverwriteCounter,
     converter: Converter<'a>,
     /// The number of rows that the survey has seen and this pass has not.
     remaining_rows: u64,
     counts: RowCounts,
 }
 
-impl<'a, R: BufRead> Points<'a, R> {
-    pub(super) fn new(plan: &'a Plan, source: R) -> Result<Self, CsvError> {
+impl<'a> Points<'a> {
+    pub(super) fn new(plan: &'a Plan, source: Source<'a>) -> Result<Self, CsvError> {
         Ok(Self {
             reader: plan.reader(source)?,
-            converter: plan.converter(),
+            overwrites: OverwriteCounter::new(),
+            converter: Converter {
+                plan,
+                cache: FieldCache::default(),
+            },
             remaining_rows: plan.survey.rows,
             counts: RowCounts::default(),
         })
@@ -68,14 +79,26 @@ impl<'a, R: BufRead> Points<'a, R> {
                 RowKind::Invalid(error) => Err(error),
             };
             self.counts.rows += 1;
-            let values = match time.and_then(|time| self.converter.write(row, time, out)) {
-                Ok(values) => values,
-                Err(error) => return Ok(Some((row.record.line, Err(error)))),
-            };
+            let (time, values) =
+                match time.and_then(|time| Ok((time, self.converter.write(row, time, out)?))) {
+                    Ok(converted) => converted,
+                    Err(error) => return Ok(Some((row.record.line, Err(error)))),
+                };
             self.counts.missing_values += values.missing;
             if values.stored.is_empty() {
                 self.counts.empty_rows += 1;
                 continue;
+            }
+            if self
+                .converter
+                .plan
+                .survey
+                .timeline
+                .suspects
+                .contains(row.series.hash, time)
+            {
+                self.overwrites
+                    .push(row.series.hash, time, row.record.line, &values.stored)?;
             }
             self.counts.converted_rows += 1;
             self.counts.values += values.stored.len() as u64;
@@ -92,36 +115,39 @@ impl<'a, R: BufRead> Points<'a, R> {
         }
     }
 
-    #[must_use]
-    pub fn counts(&self) -> RowCounts {
-        self.counts
+    /// Reads the remaining rows without returning them, and accounts for the whole file. Call it once.
+    ///
+    /// # Errors
+    /// Like [`Points::next`].
+    pub fn finish(&mut self) -> Result<CsvCounts, CsvError> {
+        let mut line = Vec::new();
+        while self.next(&mut line)?.is_some() {
+            line.clear();
+        }
+        let survey = &self.converter.plan.survey;
+        let counter = std::mem::replace(&mut self.overwrites, OverwriteCounter::new());
+        Ok(CsvCounts {
+            rows: self.counts,
+            overwrites: counter.finish(survey.zone, survey.timeline.has_time_of_day)?,
+        })
     }
 }
 
 /// The values of a row.
-pub(super) struct RowValues<'a> {
-    pub(super) stored: Vec<(&'a str, FieldValue<'a>)>,
+struct RowValues<'a> {
+    stored: Vec<(&'a str, FieldValue<'a>)>,
     missing: u64,
 }
 
 /// Converts rows as a plan says.
-pub(super) struct Converter<'a> {
+struct Converter<'a> {
     plan: &'a Plan,
     cache: FieldCache,
 }
 
-impl Plan {
-    pub(super) fn converter(&self) -> Converter<'_> {
-        Converter {
-            plan: self,
-            cache: FieldCache::default(),
-        }
-    }
-}
-
 impl Converter<'_> {
     /// The time of a row in nanoseconds since 1970.
-    pub(super) fn time(&self, row: &RowBuffer<'_>) -> Result<i64, RowError> {
+    fn time(&self, row: &RowBuffer<'_>) -> Result<i64, RowError> {
         let survey = &self.plan.survey;
         let unreadable = || RowError::Time(excerpt(row.time()));
         match survey.times.parse(row) {
@@ -150,7 +176,7 @@ impl Converter<'_> {
     }
 
     /// Appends the line of a row, unless it has no values, and returns its values.
-    pub(super) fn write<'r>(
+    fn write<'r>(
         &mut self,
         row: &'r RowBuffer<'_>,
         time: i64,
@@ -159,7 +185,7 @@ impl Converter<'_> {
         let (fields, series) = (&self.plan.survey.fields, &row.series);
         let mut values = RowValues {
             stored: Vec::with_capacity(row.table.fields.len()),
-            missing: 0,
+            missing: row.missing_tags,
         };
         for cell in row.field_cells() {
             if row.is_missing(cell.text) {

@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use encoding_rs::WINDOWS_1252;
 
-use super::{CsvError, Dialect};
+use super::{CsvError, Dialect, Source};
 
 /// The maximum size of a record. Without a limit, an unclosed quotation mark would load the rest of the file.
 const RECORD_BYTES_MAX: usize = 16 << 20;
@@ -76,8 +76,8 @@ impl Record {
 }
 
 /// Reads the records of a UTF-8 text.
-pub(super) struct RecordReader<R> {
-    source: R,
+pub(super) struct RecordReader<'a> {
+    source: Source<'a>,
     delimiter: u8,
     dialect: Dialect,
     /// The number of lines read.
@@ -85,8 +85,8 @@ pub(super) struct RecordReader<R> {
     buffer: Vec<u8>,
 }
 
-impl<R: BufRead> RecordReader<R> {
-    pub(super) fn new(source: R, delimiter: u8, dialect: Dialect) -> Self {
+impl<'a> RecordReader<'a> {
+    pub(super) fn new(source: Source<'a>, delimiter: u8, dialect: Dialect) -> Self {
         Self {
             source,
             delimiter,

@@ -1,6 +1,7 @@
 //! The series, the time and the field cells of the current row.
 
 use super::error::excerpt;
+use super::number::without_zero_fraction;
 use super::record::Record;
 use super::series::{Series, hash, parse_tags};
 use super::table::{Column, Role, Table, TemplatePart};
@@ -28,6 +29,8 @@ pub(super) struct RowBuffer<'a> {
     pub(super) table_series: Option<(String, Vec<(String, String)>)>,
     pub(super) record: Record,
     pub(super) series: Series,
+    /// The number of tags that are marked as missing.
+    pub(super) missing_tags: u64,
     /// The cells that `series` was built from. Most rows have the same as the one before.
     series_cells: String,
     /// The first measurement in the file that the option replaces.
@@ -48,6 +51,7 @@ impl<'a> RowBuffer<'a> {
             table_series: None,
             record: Record::default(),
             series: Series::default(),
+            missing_tags: 0,
             series_cells: String::new(),
             replaced_measurement: None,
             computed: Vec::new(),
@@ -125,7 +129,7 @@ impl<'a> RowBuffer<'a> {
         if self.options.period_start {
             let start =
                 period_start(&self.time).ok_or_else(|| RowError::NoPeriod(excerpt(&self.time)))?;
-            self.time.truncate(start.len());
+            self.time = start;
         }
         Ok(())
     }
@@ -159,6 +163,10 @@ impl<'a> RowBuffer<'a> {
         for (key, value) in self.table_series.iter().flat_map(|(_, tags)| tags) {
             series.push_tag(key, value);
         }
+        let tags = self.table.tags.iter();
+        self.missing_tags = tags
+            .filter(|index| self.is_missing(self.record.cell(**index)))
+            .count() as u64;
         for &index in &self.table.tags {
             let Some(text) = self
                 .present_cell(index)
@@ -230,10 +238,8 @@ impl<'a> RowBuffer<'a> {
 
     /// Returns true if an option says that this text stands for no value.
     pub(super) fn is_missing(&self, text: &str) -> bool {
-        self.options
-            .missing
-            .iter()
-            .any(|marker| marker == text.trim())
+        let mut markers = self.options.missing.iter();
+        markers.any(|marker| without_zero_fraction(marker) == without_zero_fraction(text.trim()))
     }
 
     /// The cells of fields that are not empty.

@@ -1,7 +1,5 @@
 //! Reads the rows of a file, and follows the headers and annotations between them.
 
-use std::io::BufRead;
-
 use super::annotations::{Annotations, Scope, is_annotation};
 use super::error::RowError;
 use super::header::{Layout, UNIT_ROWS_MAX, resembles_time};
@@ -11,7 +9,7 @@ use super::row::RowBuffer;
 use super::series::parse_series;
 use super::table::{Role, Table, find_column, is_time_name, plain_columns};
 use super::time::Zone;
-use super::{CsvError, CsvOptions, Dialect};
+use super::{CsvError, CsvOptions, Dialect, Source};
 
 /// The number of notes to keep.
 const NOTES_MAX: usize = 20;
@@ -52,8 +50,8 @@ struct TableState {
     possible_header: Option<u64>,
 }
 
-pub(super) struct RowReader<'a, R> {
-    records: RecordReader<R>,
+pub(super) struct RowReader<'a> {
+    records: RecordReader<'a>,
     dialect: Dialect,
     options: &'a CsvOptions,
     zone_option: Option<Zone>,
@@ -69,9 +67,9 @@ pub(super) struct RowReader<'a, R> {
     pub(super) unmatched_names: Vec<(&'static str, &'a str)>,
 }
 
-impl<'a, R: BufRead> RowReader<'a, R> {
+impl<'a> RowReader<'a> {
     pub(super) fn new(
-        source: R,
+        source: Source<'a>,
         layout: Layout,
         options: &'a CsvOptions,
         zone_option: Option<Zone>,

@@ -1,7 +1,5 @@
 //! The first pass over a file: examines every row to determine how times, numbers and fields are written.
 
-use std::io::BufRead;
-
 use super::error::excerpt;
 use super::fields::{Field, FieldCache, Fields};
 use super::row::RowBuffer;
@@ -35,10 +33,7 @@ struct FieldSurvey<'a> {
 }
 
 impl Survey {
-    pub(super) fn run<R: BufRead>(
-        mut reader: RowReader<'_, R>,
-        options: &CsvOptions,
-    ) -> Result<Self, CsvError> {
+    pub(super) fn run(mut reader: RowReader<'_>, options: &CsvOptions) -> Result<Self, CsvError> {
         let mut detector = TimeDetector::new(options)?;
         let mut values = FieldSurvey::new(options);
         let (mut rows, mut has_data) = (0, false);
@@ -160,7 +155,7 @@ fn units_note(row: &RowBuffer<'_>) -> String {
 }
 
 /// Fails if an option names a column that no table has.
-fn check_option_names<R>(reader: &RowReader<'_, R>, fields: &Fields) -> Result<(), CsvError> {
+fn check_option_names(reader: &RowReader<'_>, fields: &Fields) -> Result<(), CsvError> {
     let is_field = |name: &str| fields.all.iter().any(|field| field.name == name.trim());
     match reader
         .unmatched_names

@@ -32,8 +32,8 @@ fn import_bytes(
     encoding: Option<&'static encoding_rs::Encoding>,
     options: &CsvOptions,
 ) -> Result<Import, CsvError> {
-    let open = || Text::new(file, encoding).map(BufReader::new);
-    let plan = Plan::new(open, options)?;
+    let open = || Ok(Box::new(BufReader::new(Text::new(file, encoding)?)) as Source<'_>);
+    let plan = Plan::new(&open, options)?;
     let mut points = plan.points(open()?)?;
     let (mut lines, mut rejected) = (Vec::new(), Vec::new());
     while let Some((line, result)) = points
@@ -42,12 +42,13 @@ fn import_bytes(
     {
         rejected.extend(result.err().map(|reason| format!("{line}: {reason}")));
     }
+    let CsvCounts { rows, overwrites } = points.finish()?;
     Ok(Import {
         lines: String::from_utf8(lines).unwrap(),
         rejected,
         notes: plan.notes(),
-        counts: points.counts(),
-        overwrites: plan.overwrites().clone(),
+        counts: rows,
+        overwrites,
     })
 }
 

@@ -3,6 +3,7 @@
 mod date;
 mod detection;
 mod pattern;
+mod period;
 mod repeated_hours;
 mod zone;
 
@@ -11,10 +12,10 @@ use chrono::DateTime;
 use super::CsvError;
 use super::number::is_digits;
 pub(super) use date::DateOrder;
-pub(super) use date::period_start;
 use date::{parse_compact, parse_date_time};
 pub(super) use detection::{TimeDetector, TimeParser, Timeline};
 pub(super) use pattern::Pattern;
+pub(super) use period::period_start;
 pub use repeated_hours::Occurrence;
 pub(super) use repeated_hours::RepeatedHours;
 pub(super) use zone::{Instant, TimeError, Zone};
@@ -179,7 +180,13 @@ fn spreadsheet_time(text: &str) -> Option<chrono::NaiveDateTime> {
 
 /// Parses a decimal number and multiplies it by `unit`.
 pub(super) fn scale(text: &str, unit: i64) -> Option<i64> {
-    let (whole, fraction) = text.split_once(['.', ',']).unwrap_or((text, ""));
+    let (whole, fraction) = match text.bytes().skip(1).position(|byte| !byte.is_ascii_digit()) {
+        None => (text, ""),
+        Some(position) => {
+            let (whole, rest) = text.split_at_checked(position + 1)?;
+            (whole, rest.strip_prefix(['.', ','])?)
+        }
+    };
     let whole = whole.parse::<i64>().ok()?.checked_mul(unit)?;
     if fraction.is_empty() {
         return Some(whole);

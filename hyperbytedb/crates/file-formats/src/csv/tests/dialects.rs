@@ -41,13 +41,18 @@ fn query_output_keeps_strings_that_look_like_null() {
 
 #[test]
 fn measurement_option_renames_but_does_not_merge() {
-    let text = format!("name,time,v\na,{NOON},1\n");
+    let text = format!("name,tags,time,v\na,,{NOON},1\n");
     assert_eq!(
         lines(&text, &options("measurement x")),
         format!("x v=1 {NOON}\n")
     );
-    let text = format!("{text}b,{NOON},2\n");
+    let text = format!("{text}b,,{NOON},2\n");
     assert_refused(&text, &options("measurement x"), "would merge");
+    assert_refused(
+        "name,time,v\nBoiler,2026-01-31,1\n",
+        &options("measurement x"),
+        "--tags 'name'",
+    );
     assert_eq!(
         lines(&text, &options("measurement x; tags name")),
         format!("x,name=a v=1 {NOON}\nx,name=b v=2 {NOON}\n")
@@ -167,6 +172,7 @@ fn annotation_that_cannot_take_effect_is_refused() {
             "differs",
         ),
         ("#datatype double,time\n#constant tag,site", "", "one value"),
+        ("#constant tag,s,a\n#constant tag,s,b", "", "added twice"),
         ("#datatype double,time\n#concat tag,site,${w}", "", "\"w\""),
         (
             "#datatype double,dateTime:number",

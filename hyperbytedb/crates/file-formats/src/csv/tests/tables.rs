@@ -53,6 +53,18 @@ fn ambiguous_file_is_refused_with_the_option_that_settles_it() {
             "line 3 replaces line 2",
         ),
         ("a,b\n1,2\n", "a, b"),
+        (
+            "2026-01-30 13:00,9\ntime,v\n2026-01-31,1\n",
+            "--skip-rows 1",
+        ),
+        (
+            "when,v\n2026-01-29,1\n2026-01-30,2\ntime;v\n2026-01-31;3\n",
+            "--skip-rows 3",
+        ),
+        (
+            "time,v\n2026-01-30,1.250\n2026-01-31,\"1,5\"\n",
+            "--decimal .",
+        ),
         ("date,time,v\n2026-01-31,12:00,1\n", "date, time, v"),
         (
             "Time,Value,Time,Value\n2026-01-31,1,2026-02-01,2\n",
@@ -271,13 +283,37 @@ fn unclosed_quotation_mark_does_not_fill_memory() {
 #[test]
 fn file_that_changes_after_the_survey_is_an_error() {
     let text = "time,v\n2026-01-30,1\n2026-01-31,2\n";
-    let plan = Plan::new(|| Ok(text.as_bytes()), &options("")).unwrap();
+    let plan = Plan::new(&|| Ok(Box::new(text.as_bytes())), &options("")).unwrap();
     for changed in [
         "time,v\n2026-01-30,1\n".to_string(),
         format!("{text}2026-02-01,3\n"),
     ] {
-        let mut points = plan.points(changed.as_bytes()).unwrap();
+        let mut points = plan.points(Box::new(changed.as_bytes())).unwrap();
         let mut results = std::iter::from_fn(|| points.next(&mut Vec::new()).transpose());
         assert!(results.any(|result| matches!(result, Err(CsvError::Changed))));
     }
+}
+
+#[test]
+fn later_header_with_another_delimiter_does_not_hide_the_first_table() {
+    let result = import(
+        "time,v\n2026-01-31 12:00,1\ntime;v;w\n2026-01-31 13:00;2;3\n",
+        &options(""),
+    );
+    assert_eq!(
+        (result.lines, result.rejected.len()),
+        (format!("m v=1 {NOON}\n"), 2)
+    );
+}
+
+#[test]
+fn missing_marker_matches_its_number_and_is_counted_in_tags() {
+    let result = import(
+        "time,k,a,b\n2026-01-31 12:00,NA,-999.0,1\n",
+        &options("tags k; missing NA+-999"),
+    );
+    assert_eq!(
+        (result.lines, result.counts.missing_values),
+        (format!("m b=1 {NOON}\n"), 2)
+    );
 }

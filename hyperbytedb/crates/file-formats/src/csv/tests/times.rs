@@ -34,7 +34,8 @@ fn common_times_are_read_without_options() {
         "2026 jan 31 12:00",
         "2026-01-31T13:30:00.0+01:30",
         "2026-01-31 07:00:00-05",
-        "2026-01-31 07:00-05:00",
+        "2026-01-31T07:00-05:00",
+        "2026-01-31 13:00:00 +0100 CET",
         "2026-01-31 13:00 GMT+1",
         "2026-01-31 13:00 Europe/Berlin",
         "2026-01-31 12:00 UTC",
@@ -157,6 +158,21 @@ fn time_with_several_readings_is_refused() {
         (&["2026-01-31"], "time-format dmy", "cannot read"),
         (&["2026-01-31 06:00-06:15"], "", "--period-start"),
         (
+            &["2026-01-30 22:00-06:00", "2026-01-31 22:00-06:00"],
+            "",
+            "--period-start",
+        ),
+        (
+            &["2026-01-31T06:00:00-07:00"],
+            "period-start",
+            "not a period",
+        ),
+        (
+            &["31.01.2026 06:00 - 31.01.2026 06:15 (CET)"],
+            "period-start",
+            "--timezone",
+        ),
+        (
             &["31.01.2026 06:00-07:00", "31.01.2026 23:00-00:00"],
             "time-format dmy",
             "--period-start",
@@ -180,6 +196,9 @@ fn time_with_several_readings_is_refused() {
 fn period_is_stored_at_its_start() {
     for text in [
         "31.01.2026 12:00-12:15",
+        "31.01.2026 13:00-13:15 +01:00",
+        "1/31/2026 12:00-1:00 PM",
+        "1/31/2026 12:00 PM to 12:15 PM",
         "2026-01-31 12:00 - 2026-01-31 12:15",
         "2026-01-31 12:00\u{2013}24:00",
     ] {
@@ -220,6 +239,8 @@ fn repeated_hour_follows_the_order_of_rows_or_is_refused() {
     );
     for clock in [
         &["01:00", "02:00", "03:00"][..],
+        &["01:45", "02:00", "02:15", "02:15", "02:30", "03:00"],
+        &["01:00", "02:00", "02:00", "03:00", "03:00", "04:00"],
         &["01:30", "02:00", "02:00", "02:30", "02:30", "03:00"],
     ] {
         let times = times(clock);
@@ -235,4 +256,40 @@ fn repeated_hour_follows_the_order_of_rows_or_is_refused() {
         &options("timezone Europe/Berlin"),
     );
     assert!(spring.rejected[0].contains("does not exist"), "{spring:?}");
+}
+
+#[test]
+fn zone_and_half_of_day_in_the_text_take_precedence() {
+    let berlin = "timezone Europe/Berlin";
+    for pattern in ["%Y-%m-%dT%H:%MZ", "yyyy-MM-dd'T'HH:mm'Z'"] {
+        assert_eq!(
+            read(
+                &["2026-01-31T12:00Z"],
+                &format!("{berlin}; time-format {pattern}")
+            ),
+            [NOON]
+        );
+    }
+    assert_eq!(
+        read(
+            &["2026-01-31 07:00-05:00", "2026-01-31 08:00-05:00"],
+            berlin
+        ),
+        [NOON, NOON + HOUR]
+    );
+    assert_eq!(
+        read(
+            &["1/31/2026 11:00-12:00 PM UTC"],
+            &format!("{berlin}; period-start")
+        ),
+        [NOON - HOUR]
+    );
+}
+
+#[test]
+fn date_whose_midnight_is_skipped_is_the_start_of_its_day() {
+    assert_eq!(
+        read(&["2025-09-07"], "timezone America/Santiago"),
+        [1_757_217_600 * SECOND]
+    );
 }

@@ -84,32 +84,6 @@ pub(super) fn parse_compact(text: &str) -> Option<NaiveDateTime> {
     time.on(date)
 }
 
-/// Returns true for `… 06:00-06:15`, in which the end of a period could be taken for a UTC offset. With seconds or a `T`
-/// the text is a timestamp from a program, and with an end before the start it is no period.
-pub fn ends_like_period(text: &str) -> bool {
-    let minutes = |text: &str| {
-        let (hour, minute) = text.trim().split_once(':')?;
-        Some(u32::from(hour.parse::<u8>().ok()?) * 60 + u32::from(minute.parse::<u8>().ok()?))
-    };
-    let bounds = || {
-        let (rest, end) = text.rsplit_once(['-', '\u{2013}'])?;
-        let end = minutes(end)?;
-        Some((minutes(rest.trim_end().rsplit(' ').next()?)?, end))
-    };
-    bounds().is_some_and(|(start, end)| start < end || end == 0)
-}
-
-/// The start of a period such as `31.01.2026 06:00-06:15` or `2026-01-31 06:00 - 2026-01-31 06:15`.
-pub fn period_start(text: &str) -> Option<&str> {
-    let spaced = [" - ", "\u{2013}", " to "]
-        .iter()
-        .find_map(|separator| text.split_once(separator));
-    let (start, end) =
-        spaced.or_else(|| text.rsplit_once('-').filter(|(_, end)| end.contains(':')))?;
-    end.contains(|letter: char| letter.is_ascii_digit())
-        .then(|| start.trim_end())
-}
-
 /// A component of a date.
 #[derive(Clone, Copy)]
 enum DatePart {
@@ -270,18 +244,26 @@ impl<'a> Scanner<'a> {
                 }
             }
         }
-        // Recent versions of Windows and Java put a narrow space before AM and PM.
-        self.0 = self.0.trim_start();
-        let (half, rest) = self.0.split_at_checked(2).unwrap_or_default();
-        let is_afternoon = half.eq_ignore_ascii_case("pm");
-        let is_half = is_afternoon || half.eq_ignore_ascii_case("am");
-        if !is_half || rest.starts_with(|letter: char| letter.is_ascii_alphabetic()) {
+        let Some(is_afternoon) = self.half_of_day() else {
             return has_minutes.then_some(time);
-        }
-        self.0 = rest;
+        };
         let hour = time.hour % 12 + if is_afternoon { 12 } else { 0 };
         (1..=12)
             .contains(&time.hour)
             .then_some(TimeOfDay { hour, ..time })
+    }
+
+    /// Consumes spaces, and AM or PM if it follows. Returns true for PM.
+    pub(super) fn half_of_day(&mut self) -> Option<bool> {
+        // Recent versions of Windows and Java put a narrow space before AM and PM.
+        self.0 = self.0.trim_start();
+        let (half, rest) = self.0.split_at_checked(2)?;
+        let is_afternoon = half.eq_ignore_ascii_case("pm");
+        let is_half = is_afternoon || half.eq_ignore_ascii_case("am");
+        if !is_half || rest.starts_with(|letter: char| letter.is_ascii_alphabetic()) {
+            return None;
+        }
+        self.0 = rest.trim_start();
+        Some(is_afternoon)
     }
 }

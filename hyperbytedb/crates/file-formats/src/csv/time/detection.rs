@@ -5,7 +5,7 @@
 
 use chrono::NaiveTime;
 
-use super::date::ends_like_period;
+use super::period::PeriodDetector;
 use super::zone::{Instant, TimeError, Zone};
 use super::{Pattern, RepeatedHours, TimeFormat, parse_precision, plausible_coarse_unit};
 use crate::csv::error::Cell;
@@ -90,10 +90,8 @@ pub struct TimeDetector {
     has_precision: bool,
     /// False if a pattern or the options say what the end of `06:00-06:15` is.
     checks_periods: bool,
-    rows: u64,
     supporting_rows: u64,
-    period_rows: u64,
-    first_period: Option<Cell>,
+    periods: PeriodDetector,
     first_time: Option<Cell>,
     first_disagreement: Option<Cell>,
     /// The first time that only a format supports which other rows have ruled out.
@@ -146,10 +144,8 @@ impl TimeDetector {
             formats,
             has_precision: unit.is_some(),
             checks_periods: !options.period_start && !matches!(given, Some(TimeFormat::Pattern(_))),
-            rows: 0,
             supporting_rows: 0,
-            period_rows: 0,
-            first_period: None,
+            periods: PeriodDetector::default(),
             first_time: None,
             first_disagreement: None,
             first_contradiction: None,
@@ -158,8 +154,13 @@ impl TimeDetector {
 
     /// Records the time of a row. Returns false if no candidate can read it.
     pub fn observe(&mut self, row: &RowBuffer<'_>) -> Result<bool, CsvError> {
-        self.rows += 1;
-        self.first_time.get_or_insert_with(|| time_cell(row));
+        if self.first_time.is_none() {
+            self.first_time = Some(time_cell(row));
+            // Annotations leave nothing to detect. Should a table without them follow, it must have ISO dates.
+            if row.table.time_format().is_some() {
+                self.candidates.truncate(1);
+            }
+        }
         let declared = self.candidates[0].parser.declared_format(&row.table);
         if !self.has_precision
             && matches!(declared, Some(TimeFormat::DateOrUnix(_)))
@@ -173,19 +174,12 @@ impl TimeDetector {
             });
         }
         let is_declared = declared.is_some();
-        if self.checks_periods
-            && !matches!(declared, Some(TimeFormat::Pattern(_)))
-            && ends_like_period(row.time())
-        {
-            self.period_rows += 1;
-            self.first_period.get_or_insert_with(|| time_cell(row));
+        if self.checks_periods && !matches!(declared, Some(TimeFormat::Pattern(_))) {
+            self.periods.observe(row.record.line, row.time());
         }
-        // All candidates read a declared time alike, so one stands for them until a table without a format comes.
-        let mut shared = None;
         for candidate in &mut self.candidates {
             let parser = &candidate.parser;
-            candidate.parsed = shared.unwrap_or_else(|| parser.parse(row));
-            shared = is_declared.then_some(candidate.parsed);
+            candidate.parsed = parser.parse(row);
             let is_trusted = is_declared
                 || parser.is_from_options
                 || self.has_precision && matches!(parser.format, TimeFormat::Unix(_));
@@ -241,10 +235,7 @@ impl TimeDetector {
 
     /// Chooses the format. `column` is the name of the time column.
     pub fn finish(mut self, column: String) -> Result<(TimeParser, Timeline), CsvError> {
-        if let Some(cell) = self
-            .first_period
-            .filter(|_| self.period_rows * 2 > self.rows)
-        {
+        if let Some(cell) = self.periods.finish() {
             return Err(CsvError::Period { column, cell });
         }
         let is_unknown = self.supporting_rows == 0
@@ -252,11 +243,13 @@ impl TimeDetector {
         if let Some(cell) = self.first_time.filter(|_| is_unknown) {
             return Err(CsvError::UnreadableTime { column, cell });
         }
+        // The names of the columns say more than their digits.
+        let is_named = matches!(self.candidates[0].parser.format, TimeFormat::Pattern(_));
         let disagree = self
             .candidates
             .windows(2)
             .any(|pair| pair[0].timeline.digest != pair[1].timeline.digest);
-        if let Some(cell) = self.first_disagreement.filter(|_| disagree) {
+        if let Some(cell) = self.first_disagreement.filter(|_| disagree && !is_named) {
             let choice = |candidate: &Candidate| {
                 format!(
                     "--time-format '{}'",

@@ -182,7 +182,16 @@ impl Pattern {
         let offset = parsed
             .offset()
             .map(|east| ZoneSuffix::Zone(Zone::Fixed(east)));
-        Some((time.on(complete_date(parsed)?)?, offset.or(suffix)))
+        Some((
+            time.on(complete_date(parsed)?)?,
+            offset.or(suffix).or_else(|| self.literal_zone()),
+        ))
+    }
+
+    /// A pattern that ends with a literal `Z` or `UTC` describes times in UTC.
+    fn literal_zone(&self) -> Option<ZoneSuffix<'static>> {
+        let is_utc = matches!(self.0.last()?, Item::OwnedLiteral(text) if matches!(&**text, "Z" | "UTC" | "GMT"));
+        is_utc.then_some(ZoneSuffix::Zone(Zone::UTC))
     }
 }
 

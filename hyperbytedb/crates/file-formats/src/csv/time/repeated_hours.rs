@@ -3,7 +3,10 @@
 //! In a series whose times rise, the rows of the repeated hour step back exactly once. The rows before that step are
 //! the earlier occurrence, and the others the later one. In a series that is sorted newest first it is the other way
 //! round. Without such a step, or with several, the order proves nothing, and an option must decide.
+//!
+//! Hourly rows have the same time twice instead of a step. That only counts in a series without other duplicates.
 
+use std::cmp::Ordering;
 use std::collections::HashMap;
 
 use foldhash::fast::RandomState;
@@ -25,16 +28,18 @@ struct Trend {
     last: i64,
     rises: u64,
     falls: u64,
+    /// True if two successive rows outside of repeated hours have the same time.
+    has_duplicates: bool,
 }
 
-/// The rows that go against a direction.
+/// The steps of one kind between successive rows.
 #[derive(Default)]
-struct Reversals {
+struct Steps {
     count: u64,
     last_line: u64,
 }
 
-impl Reversals {
+impl Steps {
     fn record(&mut self, line: u64) {
         self.count += 1;
         self.last_line = line;
@@ -45,8 +50,9 @@ impl Reversals {
 struct RepeatedHour {
     first_line: u64,
     last: i64,
-    not_rising: Reversals,
-    not_falling: Reversals,
+    rises: Steps,
+    falls: Steps,
+    duplicates: Steps,
 }
 
 /// Follows the order of the rows in each series.
@@ -63,6 +69,7 @@ impl RepeatedHours {
         if let Some(trend) = self.trends.get_mut(&series) {
             trend.rises += u64::from(last > trend.last);
             trend.falls += u64::from(last < trend.last);
+            trend.has_duplicates |= instant == Instant::Exact(trend.last);
             trend.last = last;
         } else if self.trends.len() < ENTRIES_MAX {
             self.trends.insert(
@@ -71,6 +78,7 @@ impl RepeatedHours {
                     last,
                     rises: 0,
                     falls: 0,
+                    has_duplicates: false,
                 },
             );
         }
@@ -78,19 +86,19 @@ impl RepeatedHours {
             return;
         };
         if let Some(hour) = self.hours.get_mut(&(series, day)) {
-            if last <= hour.last {
-                hour.not_rising.record(line);
-            }
-            if last >= hour.last {
-                hour.not_falling.record(line);
+            match last.cmp(&hour.last) {
+                Ordering::Greater => hour.rises.record(line),
+                Ordering::Less => hour.falls.record(line),
+                Ordering::Equal => hour.duplicates.record(line),
             }
             hour.last = last;
         } else if self.hours.len() < ENTRIES_MAX {
             let hour = RepeatedHour {
                 first_line: line,
                 last,
-                not_rising: Reversals::default(),
-                not_falling: Reversals::default(),
+                rises: Steps::default(),
+                falls: Steps::default(),
+                duplicates: Steps::default(),
             };
             self.hours.insert((series, day), hour);
         } else {
@@ -106,10 +114,13 @@ impl RepeatedHours {
             return None;
         }
         let is_rising = trend.rises > trend.falls;
-        let reversals = if is_rising {
-            &hour.not_rising
+        let is_hourly = hour.rises.count + hour.falls.count == 0 && !trend.has_duplicates;
+        let reversals = if is_hourly {
+            &hour.duplicates
+        } else if is_rising {
+            &hour.falls
         } else {
-            &hour.not_falling
+            &hour.rises
         };
         let is_earlier = (line < reversals.last_line) == is_rising;
         (reversals.count == 1).then_some(if is_earlier {

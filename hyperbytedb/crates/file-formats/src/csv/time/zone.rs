@@ -1,6 +1,6 @@
 //! Converts local times to instants.
 
-use chrono::{DateTime, Datelike, LocalResult, NaiveDateTime, TimeZone};
+use chrono::{DateTime, Datelike, LocalResult, NaiveDateTime, NaiveTime, TimeDelta, TimeZone};
 use chrono_tz::{OffsetName, Tz};
 
 use super::SECOND;
@@ -57,7 +57,15 @@ pub type LocalTime<'a> = (NaiveDateTime, Option<ZoneSuffix<'a>>);
 
 impl<'a> ZoneSuffix<'a> {
     pub fn parse(text: &'a str) -> Option<Self> {
-        if let Some(offset) = parse_offset(text) {
+        // Go prints the abbreviation after the offset: `+0100 CET`.
+        let named_offset = || {
+            let (offset, name) = text
+                .split_once(' ')
+                .filter(|_| text.starts_with(['+', '-']))?;
+            parse_offset(offset)
+                .filter(|_| name.bytes().all(|byte| byte.is_ascii_uppercase()) && name.len() > 2)
+        };
+        if let Some(offset) = parse_offset(text).or_else(named_offset) {
             return Some(Self::Zone(Zone::Fixed(offset)));
         }
         if (3..=5).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_uppercase()) {
@@ -102,6 +110,15 @@ impl Zone {
         let (earlier, later) = match zone.from_local_datetime(&local) {
             LocalResult::Single(time) => (time, time),
             LocalResult::Ambiguous(earlier, later) => (earlier, later),
+            // Where clocks skip midnight, a date means the first moment of its day.
+            LocalResult::None if local.time() == NaiveTime::MIN => {
+                let first = zone
+                    .from_local_datetime(&(local + TimeDelta::hours(1)))
+                    .single();
+                first
+                    .map(|time| (time, time))
+                    .ok_or(TimeError::Nonexistent)?
+            }
             LocalResult::None => return Err(TimeError::Nonexistent),
         };
         let fits = |time: DateTime<Tz>| {

@@ -1,0 +1,118 @@
+//! Periods such as `06:00-06:15`, whose end is easily taken for a UTC offset.
+
+use super::date::Scanner;
+use crate::csv::error::Cell;
+
+/// Tells a column of periods from one of times with offsets. An offset stays when the time changes, and the end of a
+/// period does not.
+#[derive(Default)]
+pub(super) struct PeriodDetector {
+    first: Option<Cell>,
+    previous: Option<(u32, u32)>,
+    /// The changes of the start in which the end stayed, minus those in which it did not.
+    offset_votes: i64,
+}
+
+impl PeriodDetector {
+    pub(super) fn observe(&mut self, line: u64, text: &str) {
+        let Some((start, end)) = bounds(text) else {
+            return;
+        };
+        self.first.get_or_insert_with(|| Cell::new(line, text));
+        if let Some(previous) = self
+            .previous
+            .replace((start, end))
+            .filter(|previous| previous.0 != start)
+        {
+            self.offset_votes += if previous.1 == end { 1 } else { -1 };
+        }
+    }
+
+    /// An example, if the times may be periods.
+    pub(super) fn finish(self) -> Option<Cell> {
+        self.first.filter(|_| self.offset_votes <= 0)
+    }
+}
+
+/// The minutes of the day in `… 06:00-06:15`. With seconds or a `T` the text is a timestamp from a program.
+fn bounds(text: &str) -> Option<(u32, u32)> {
+    let tail = &text.as_bytes()[text.len().saturating_sub(8)..];
+    // An en dash ends with this byte.
+    if !tail.iter().any(|byte| matches!(byte, b'-' | 0x93)) {
+        return None;
+    }
+    let minutes = |text: &str| {
+        let (hour, minute) = text.trim().split_once(':')?;
+        Some(u32::from(hour.parse::<u8>().ok()?) * 60 + u32::from(minute.parse::<u8>().ok()?))
+    };
+    let (rest, end) = text.rsplit_once(['-', '\u{2013}'])?;
+    let end = minutes(end)?;
+    Some((minutes(rest.trim_end().rsplit(' ').next()?)?, end))
+}
+
+/// One end of a period.
+struct Bound<'a> {
+    /// The text up to the end of the time of day.
+    time: &'a str,
+    /// The minutes on a 12-hour dial.
+    dial: u32,
+    is_afternoon: Option<bool>,
+    /// The text after the time of day and its AM or PM.
+    rest: &'a str,
+}
+
+impl<'a> Bound<'a> {
+    fn parse(text: &'a str) -> Option<Self> {
+        let before =
+            text[..text.find(':')?].trim_end_matches(|letter: char| letter.is_ascii_digit());
+        let mut scanner = Scanner(&text[before.len()..]);
+        let hour = scanner.two_digits()?;
+        scanner.0 = scanner.0.strip_prefix(':')?;
+        let minute = scanner.two_digits()?;
+        scanner.take_while(|byte| matches!(byte, b':' | b'.' | b'0'..=b'9'));
+        let time = &text[..text.len() - scanner.0.len()];
+        let is_afternoon = scanner.half_of_day();
+        Some(Self {
+            time,
+            dial: hour % 12 * 60 + minute,
+            is_afternoon,
+            rest: scanner.0,
+        })
+    }
+}
+
+/// The start of a period such as `31.01.2026 06:00-06:15` or `2026-01-31 06:00 - 2026-01-31 06:15`. It gets the AM or PM
+/// and the zone of the end if it has none of its own.
+pub fn period_start(text: &str) -> Option<String> {
+    let spaced = [" - ", "\u{2013}", " to "]
+        .iter()
+        .find_map(|separator| text.split_once(separator));
+    let unspaced = || {
+        let start = Bound::parse(text)?;
+        let is_timestamp = start.time.contains('T') && start.time.matches(':').count() > 1;
+        let end = start.rest.strip_prefix('-').filter(|_| !is_timestamp)?;
+        Some((&text[..text.len() - start.rest.len()], end))
+    };
+    let (start_text, end_text) = spaced.or_else(unspaced)?;
+    let (Some(start), Some(end)) = (Bound::parse(start_text), Bound::parse(end_text)) else {
+        let are_dates =
+            !text.contains(':') && end_text.ends_with(|letter: char| letter.is_ascii_digit());
+        return are_dates.then(|| start_text.trim_end().to_string());
+    };
+    // `11:45-12:00 PM` starts in the morning.
+    let is_afternoon = start.is_afternoon.or(end
+        .is_afternoon
+        .map(|at_end| at_end == (start.dial < end.dial)));
+    let half = is_afternoon.map_or("", |is_afternoon| if is_afternoon { " PM" } else { " AM" });
+    let zone = if start.rest.is_empty() {
+        end.rest
+    } else {
+        start.rest
+    };
+    let start = format!(
+        "{}{half} {}",
+        start.time,
+        zone.trim_matches([' ', '(', ')'])
+    );
+    Some(start.trim_end().to_string())
+}
