@@ -86,14 +86,14 @@ damage: setup
 # Nodes whose bucket fails, for long: BUCKET_SEED=7 repeats one.
 bucket:
 	@scripts/setup tests
-	BUCKET_SEEDS=$${BUCKET_SEEDS:-100} cargo test --release --workspace --test bucket_faults -- --nocapture
+	BUCKET_SEEDS=$${BUCKET_SEEDS:-100} cargo test --release --workspace --test storage bucket_faults:: -- --nocapture
 
 # 200 moves from a real InfluxDB under random changes, and 200 faults that `migrate verify` must name.
 migration:
 	@scripts/setup tests
 	$(BUILD)
 	MIGRATION_SEEDS=$${MIGRATION_SEEDS:-200} PLANTED_SEEDS=$${PLANTED_SEEDS:-10} \
-		cargo test --release --workspace --test migrate_model -- --nocapture --test-threads 1
+		cargo test --release --workspace --test cli migrate_model:: -- --nocapture --test-threads 1
 
 # Exports and data files read by Spark, beside DuckDB and ClickHouse, and after more random changes; needs Java 17 or 21.
 spark:
@@ -104,7 +104,7 @@ spark:
 # The cluster of docker-compose.yml, in a Docker engine of its own; needs root. `make test` does it, too.
 compose:
 	@scripts/setup tests
-	cargo test --release --workspace --test compose -- --nocapture
+	cargo test --release --workspace --test deployment compose:: -- --nocapture
 
 # Whether `cargo install` of the last commit gives a program that works.
 installed: setup

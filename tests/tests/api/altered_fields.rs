@@ -1,0 +1,106 @@
+//! `ALTER MEASUREMENT … ALTER FIELD … TYPE`, for both executors.
+
+use process_tests::{Client, Sandbox};
+use serde_json::{Value, json};
+
+/// Returns the numbers of cast, rounded, changed and hidden values.
+fn alter(client: &Client, to: &str) -> Value {
+    json!(client.rows("d", &format!("ALTER MEASUREMENT m ALTER FIELD v TYPE {to}"))[0])
+}
+
+fn check(executor: &str) {
+    let sandbox = Sandbox::new().with("query", "executor", &format!("\"{executor}\""));
+    let mut node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    node.client().write(
+        "d",
+        "m,h=a v=\"1.5\",w=1 1\nm,h=a v=\"2\" 2\nm,h=a v=\"n/a\" 3",
+    );
+    node.stop();
+    node = sandbox.start();
+    let refusal = node
+        .client()
+        .refusal("d", "ALTER MEASUREMENT m ALTER FIELD v TYPE float");
+    assert!(
+        refusal.contains("\"n/a\" (1970-01-01T00:00:00.000000003Z h=a)"),
+        "{refusal}"
+    );
+    assert_eq!(alter(node.client(), "float FORCE"), json!([3, 0, 0, 1]));
+    assert_eq!(
+        json!(node.client().rows("d", "SELECT count(v) FROM m")),
+        json!([[0, 2]])
+    );
+    node.client().write("d", "m,h=a v=7.5 2");
+    for merges in [false, true] {
+        node.kill();
+        node = sandbox.start();
+        let command = |arguments: &[&str]| {
+            let output = sandbox
+                .command(arguments)
+                .args(["--db", "d", "--url", node.url()])
+                .output()
+                .unwrap();
+            assert!(output.status.success(), "{output:?}");
+            String::from_utf8(output.stdout).unwrap()
+        };
+        if merges {
+            command(&["compact", "--wait"]);
+        }
+        for (statement, expected) in [
+            (
+                "SELECT * FROM m",
+                json!([[1, "a", 1.5, 1], [2, "a", 7.5, null]]),
+            ),
+            ("SELECT count(v), mean(v) FROM m", json!([[0, 2, 4.5]])),
+            ("SELECT last(v) FROM m", json!([[2, 7.5]])),
+            ("SELECT w FROM m WHERE v < 2", json!([[1, 1]])),
+            ("SELECT v::integer FROM m", json!([[1, 1], [2, 7]])),
+            ("SHOW FIELD KEYS", json!([["v", "float"], ["w", "float"]])),
+        ] {
+            assert_eq!(
+                json!(node.client().rows("d", statement)),
+                expected,
+                "{statement}"
+            );
+        }
+        let lines = command(&["export"]);
+        assert!(
+            lines.ends_with("m,h=a v=7.5 2\n") && lines.contains("v=1.5"),
+            "{lines}"
+        );
+    }
+    alter(node.client(), "string");
+    let texts = json!([[1, "1.5"], [2, "7.5"], [3, "n/a"]]);
+    assert_eq!(json!(node.client().rows("d", "SELECT v FROM m")), texts);
+}
+
+#[test]
+fn old_values_are_read_in_the_new_type_and_come_back_with_the_old_one() {
+    check("direct");
+}
+
+#[test]
+fn clickhouse_reads_the_same() {
+    check("clickhouse");
+}
+
+#[test]
+fn writes_must_have_the_declared_type_until_the_field_is_dropped() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    client.write("d", "m v=1i 1\nm v=9007199254740993i 2");
+    assert_eq!(alter(client, "float"), json!([2, 1, 0, 0]));
+    for delete in ["DELETE FROM m WHERE time = 1", "DELETE FROM m"] {
+        let _deleted = client.query("d", delete);
+        // In another shard group, too.
+        let refused = client.try_write("d", "m v=3i").unwrap().text();
+        assert!(
+            refused.contains("already exists as type float"),
+            "{refused}"
+        );
+    }
+    client.run("ALTER MEASUREMENT m ON d DROP FIELD v");
+    client.write("d", "m v=3i");
+}

@@ -1,0 +1,20 @@
+//! The HTTP and UDP interfaces of one node: writes, queries and their limits. These tests need no other program.
+
+// Clippy allows `unwrap` in tests, but not in their helpers.
+#![allow(clippy::unwrap_used)]
+
+mod altered_fields;
+mod api_v2;
+mod clock_changes;
+mod compat;
+mod executors;
+mod field_types;
+mod http;
+mod kill_query;
+mod limits;
+mod overlapping_sources;
+mod request_heads;
+mod select_into;
+mod statements;
+mod udp;
+mod unix_socket;

@@ -1,0 +1,108 @@
+//! `SELECT … INTO :MEASUREMENT` where one field name has several types.
+
+use std::collections::BTreeSet;
+
+use process_tests::random::Random;
+use process_tests::{Client, Sandbox};
+use serde_json::json;
+
+const WEEK_NS: u64 = 7 * 86_400_000_000_000;
+
+/// All points of a database as line protocol, which shows their types.
+fn export(client: &Client, database: &str) -> BTreeSet<String> {
+    let text = client.get(&format!("/api/v1/export?db={database}")).text();
+    let points = text.lines().filter(|line| line.starts_with('m'));
+    // The fields of a point may come in any order.
+    let values = points.flat_map(|line| {
+        let [series, fields, time] = line.split(' ').collect::<Vec<_>>()[..] else {
+            panic!("{line}");
+        };
+        fields
+            .split(',')
+            .map(move |field| format!("{series} {field} {time}"))
+    });
+    values.collect()
+}
+
+/// Points whose fields have a random type in each measurement and, if `varies`, in each shard group.
+fn random_points(random: &mut Random, varies: bool) -> BTreeSet<String> {
+    let mut lines = BTreeSet::new();
+    for (measurement, field) in (0..5).flat_map(|m| [(m, "value"), (m, "other")]) {
+        let mut kind = random.below(4);
+        for week in 0..4 {
+            if varies {
+                kind = random.below(4);
+            }
+            for time in (0..random.between(0, 3)).map(|row| week * WEEK_NS + row) {
+                let number = random.between(0, 99);
+                let value = match kind {
+                    0 => format!("{number}.5"),
+                    1 => format!("{}i", (1_u64 << 53) + 2 * number + 1),
+                    2 => format!("\"text{number}\""),
+                    _ => number.is_multiple_of(2).to_string(),
+                };
+                let tags = ["", ",host=a", ",room=b"][random.below(3)];
+                lines.insert(format!("m{measurement}{tags} {field}={value} {time}"));
+            }
+        }
+    }
+    lines
+}
+
+#[test]
+fn copy_of_a_database_has_every_value_in_its_own_type() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    for seed in 1..=8 {
+        let varies = seed % 2 == 0;
+        let points = random_points(&mut Random::new(seed), varies);
+        client.run("DROP DATABASE d; CREATE DATABASE d");
+        client.write("d", &Vec::from_iter(points.iter().cloned()).join("\n"));
+        let mut sources = vec!["/.*/", "m0, m1, /^m[2-4]/"];
+        if !varies {
+            sources.push("(SELECT * FROM /.*/ GROUP BY *)");
+        }
+        for source in sources {
+            client.run("DROP DATABASE copy; CREATE DATABASE copy");
+            let _result = client.query(
+                "d",
+                &format!("SELECT * INTO copy..:MEASUREMENT FROM {source} GROUP BY *"),
+            );
+            assert_eq!(export(client, "copy"), points, "seed {seed}, {source}");
+        }
+    }
+}
+
+#[test]
+fn aggregates_keep_types_skip_unsuitable_fields_and_fit_existing_targets() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d; CREATE DATABASE copy");
+    client.write(
+        "d",
+        "m1 value=1.5 1\nm2 value=\"open\",other=4 1\nm3 value=3i 1\nm4 value=4i 1",
+    );
+    // As an earlier version has stored the result for `m4`.
+    client.write("copy", "m4 last=0 0");
+    for select in ["last(value)", "mean(value), sum(other)"] {
+        let written = client.rows(
+            "d",
+            &format!("SELECT {select} INTO copy..:MEASUREMENT FROM /.*/"),
+        );
+        assert_eq!(written[0][1], json!(4), "{select}");
+    }
+    let expected = [
+        "m1 last=1.5 1",
+        "m1 mean=1.5 0",
+        "m2 last=\"open\" 1",
+        "m2 sum=4 0",
+        "m3 last=3i 1",
+        "m3 mean=3 0",
+        "m4 last=0 0",
+        "m4 last=4 1",
+        "m4 mean=4 0",
+    ];
+    assert_eq!(export(client, "copy"), expected.map(String::from).into());
+}

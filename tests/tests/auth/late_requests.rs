@@ -1,0 +1,248 @@
+//! Requests whose privileges or databases change between their arrival and their execution.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+use process_tests::client::encode;
+use process_tests::cluster::HEAL;
+use process_tests::{Client, Cluster, Node, Reply, Sandbox, wait};
+
+const SWAP: &str = "ALTER DATABASE mine RENAME TO spare; ALTER DATABASE secret RENAME TO mine";
+
+fn post(node: &Node, user: &str, target: &str, body: &str) -> Reply {
+    let target = format!("{target}&u={user}&p=p");
+    node.client().send("POST", &target, &[], body).unwrap()
+}
+
+fn run(node: &Node, statements: &str) -> String {
+    let response = post(
+        node,
+        "root",
+        &format!("/query?q={}", encode(statements)),
+        "",
+    )
+    .text();
+    assert!(!response.contains("error"), "{response}");
+    response
+}
+
+/// A node on which `guest` has all privileges on `mine`, and none on `secret`.
+fn start(sandbox: &Sandbox) -> Node {
+    let node = sandbox.start();
+    node.client()
+        .run("CREATE USER root WITH PASSWORD 'p' WITH ALL PRIVILEGES");
+    run(
+        &node,
+        "CREATE DATABASE mine; CREATE DATABASE secret; CREATE USER guest WITH PASSWORD 'p'",
+    );
+    run(&node, "GRANT ALL ON mine TO guest");
+    assert_eq!(
+        post(&node, "root", "/write?db=secret", "m v=\"classified\" 1").status,
+        204
+    );
+    node
+}
+
+fn sandbox() -> Sandbox {
+    Sandbox::new().with("auth", "enabled", "true")
+}
+
+/// A request whose head the node has admitted, and whose body is held back.
+struct PendingRequest {
+    stream: TcpStream,
+    body: String,
+}
+
+impl PendingRequest {
+    fn begin(node: &Node, target: &str, body: &str) -> Self {
+        let mut stream = TcpStream::connect(node.address()).unwrap();
+        write!(
+            stream,
+            "POST {target} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nExpect: 100-continue\r\n\
+             Content-Type: application/x-www-form-urlencoded\r\nContent-Length: {}\r\n\r\n",
+            body.len()
+        )
+        .unwrap();
+        let mut interim = [0; 25];
+        stream.read_exact(&mut interim).unwrap();
+        assert_eq!(&interim, b"HTTP/1.1 100 Continue\r\n\r\n", "{target}");
+        let body = body.to_string();
+        Self { stream, body }
+    }
+
+    fn finish(mut self) -> String {
+        self.stream.write_all(self.body.as_bytes()).unwrap();
+        std::io::read_to_string(self.stream).unwrap()
+    }
+}
+
+#[test]
+fn request_with_a_late_body_cannot_use_the_database_that_took_its_name() {
+    let sandbox = sandbox();
+    let node = start(&sandbox);
+    let all = r#"{"start":"1970-01-01T00:00:00Z","stop":"2000-01-01T00:00:00Z"}"#;
+    let pending = [
+        ("/query?db=mine", "q=SELECT+*+FROM+m"),
+        ("/query?db=mine", "q=SHOW+SERIES"),
+        ("/query?db=mine", "q=DELETE+FROM+m"),
+        ("/write?db=mine", "m v=\"forged\" 1"),
+        ("/api/v2/write?bucket=mine", "m v=\"forged\" 1"),
+        ("/api/v1/import?db=mine", "m v=\"forged\" 1"),
+        ("/api/v2/delete?bucket=mine", all),
+    ]
+    .map(|(target, body)| PendingRequest::begin(&node, &format!("{target}&u=guest&p=p"), body));
+    run(&node, SWAP);
+    for response in pending.map(PendingRequest::finish) {
+        assert!(response.starts_with("HTTP/1.1 403"), "{response}");
+    }
+    assert!(run(&node, "SELECT v FROM mine..m").contains("classified"));
+}
+
+#[test]
+fn late_request_of_a_dropped_user_is_refused_although_the_name_exists_again() {
+    let sandbox = sandbox();
+    let node = start(&sandbox);
+    let pending = PendingRequest::begin(&node, "/query?u=guest&p=p", "q=SELECT+*+FROM+secret..m");
+    run(
+        &node,
+        "DROP USER guest; CREATE USER guest WITH PASSWORD 'other' WITH ALL PRIVILEGES",
+    );
+    assert!(pending.finish().starts_with("HTTP/1.1 403"));
+}
+
+#[test]
+fn late_request_cannot_create_a_second_first_admin() {
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let create = |name| format!("CREATE USER {name} WITH PASSWORD 'p' WITH ALL PRIVILEGES");
+    let pending = PendingRequest::begin(
+        &node,
+        "/query",
+        &format!("q={}", encode(&create("stranger"))),
+    );
+    node.client().run(&create("root"));
+    assert!(
+        pending
+            .finish()
+            .contains("an admin user was created meanwhile")
+    );
+    assert!(!run(&node, "SHOW USERS").contains("stranger"));
+}
+
+#[test]
+fn statement_behind_a_slowly_read_result_cannot_use_the_database_that_took_its_name() {
+    let sandbox = sandbox();
+    let node = start(&sandbox);
+    run(&node, "CREATE DATABASE large; GRANT READ ON large TO guest");
+    // More than the buffers of a connection hold, so that the second statement waits for the client.
+    let text = "x".repeat(20_000);
+    for part in 0..4 {
+        let lines = (part * 750..(part + 1) * 750).map(|time| format!("a v=\"{text}\" {time}\n"));
+        assert_eq!(
+            post(&node, "root", "/write?db=large", &String::from_iter(lines)).status,
+            204
+        );
+    }
+    let pending = ["SELECT v FROM m", "DELETE FROM m"].map(|second| {
+        let mut stream = TcpStream::connect(node.address()).unwrap();
+        let statements = encode(&format!("SELECT v FROM large..a; {second}"));
+        write!(
+            stream,
+            "GET /query?db=mine&u=guest&p=p&q={statements} HTTP/1.0\r\n\r\n"
+        )
+        .unwrap();
+        stream.read_exact(&mut [0; 1_000]).unwrap();
+        stream
+    });
+    run(&node, SWAP);
+    for stream in pending {
+        let response = std::io::read_to_string(stream).unwrap();
+        let end = &response[response.len() - 300..];
+        assert!(end.contains("not authorized"), "{end}");
+    }
+    assert!(run(&node, "SELECT v FROM mine..m").contains("classified"));
+}
+
+#[test]
+fn admin_may_drop_and_create_itself_in_one_request() {
+    let sandbox = sandbox();
+    let node = start(&sandbox);
+    run(
+        &node,
+        "DROP USER root; CREATE USER root WITH PASSWORD 'p' WITH ALL PRIVILEGES",
+    );
+    assert!(run(&node, "SHOW USERS").contains("root"));
+}
+
+#[test]
+fn drop_user_warns_of_the_continuous_queries_that_it_stops() {
+    let sandbox = sandbox();
+    let node = start(&sandbox);
+    let create = encode(
+        "CREATE CONTINUOUS QUERY hourly ON mine BEGIN SELECT max(v) INTO o FROM m GROUP BY time(1h) END",
+    );
+    assert!(
+        !post(&node, "guest", &format!("/query?q={create}"), "")
+            .text()
+            .contains("error")
+    );
+    assert!(!run(&node, "CREATE USER idle WITH PASSWORD 'p'; DROP USER idle").contains("warning"));
+    let url = node.url().replace("//", "//root:p@");
+    let output = sandbox
+        .command(&["query", "--url", &url, "DROP USER guest"])
+        .output()
+        .unwrap();
+    let messages = String::from_utf8(output.stderr).unwrap();
+    assert!(
+        output.status.success() && messages.contains("hourly ON mine"),
+        "{messages}"
+    );
+}
+
+#[test]
+fn query_of_a_dropped_user_is_not_reported_as_created_again() {
+    let sandbox = sandbox();
+    let node = start(&sandbox);
+    let create =
+        "CREATE CONTINUOUS QUERY q ON mine BEGIN SELECT max(v) INTO o FROM m GROUP BY time(1h) END";
+    let send = |user| post(&node, user, &format!("/query?q={}", encode(create)), "").text();
+    assert!(!send("guest").contains("error"));
+    run(&node, "DROP USER guest");
+    assert!(send("root").contains("drop it first"));
+    run(&node, &format!("DROP CONTINUOUS QUERY q ON mine; {create}"));
+}
+
+#[test]
+fn dropped_admin_cannot_use_a_node_that_was_down_meanwhile() {
+    let mut cluster = Cluster::new(3);
+    cluster.set("auth", "enabled", "true");
+    cluster.set("cluster", "secret", "\"what-all-three-share\"");
+    for node in &mut cluster.nodes {
+        node.start();
+    }
+    let send = |client: &Client, user: &str, statement: &str| {
+        let target = format!("/query?u={user}&p=p&q={}", encode(statement));
+        client.send("POST", &target, &[], "").unwrap()
+    };
+    let until_done = |client: &Client, user: &str, statement: &str| {
+        wait::until(statement, HEAL, || {
+            (send(client, user, statement).status == 200).then_some(())
+        });
+    };
+    until_done(
+        cluster.client(0),
+        "root",
+        "CREATE USER root WITH PASSWORD 'p' WITH ALL PRIVILEGES",
+    );
+    until_done(
+        cluster.client(0),
+        "root",
+        "CREATE USER former WITH PASSWORD 'p' WITH ALL PRIVILEGES",
+    );
+    until_done(cluster.client(2), "former", "SHOW USERS");
+    cluster.nodes[2].kill();
+    until_done(cluster.client(0), "root", "DROP USER former");
+    cluster.nodes[2].start();
+    let refused = send(cluster.client(2), "former", "CREATE DATABASE back");
+    assert_eq!(refused.status, 401, "{}", refused.text());
+}

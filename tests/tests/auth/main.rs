@@ -1,0 +1,11 @@
+//! Authentication, authorization, TLS and the privacy of files.
+
+// Clippy allows `unwrap` in tests, but not in their helpers.
+#![allow(clippy::unwrap_used)]
+
+mod auth_states;
+mod authorization;
+mod late_requests;
+mod private_files;
+mod secured_cluster;
+mod tls;

@@ -1,0 +1,69 @@
+//! Files written by a node, its replicator and the commands are accessible only to their user.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use process_tests::Cluster;
+
+/// The files and directories to which other users have access.
+fn open_to_others(directory: &Path) -> Vec<PathBuf> {
+    let is_open =
+        |path: &Path| fs::metadata(path).is_ok_and(|found| found.mode_bits() & 0o077 != 0);
+    let mut open: Vec<PathBuf> = Vec::new();
+    let mut directories = vec![directory.to_path_buf()];
+    while let Some(directory) = directories.pop() {
+        for entry in fs::read_dir(&directory).into_iter().flatten().flatten() {
+            let path = entry.path();
+            match path.is_dir() {
+                true => directories.push(path),
+                false => open.extend(Some(path).filter(|path| is_open(path))),
+            }
+        }
+        open.extend(Some(directory).filter(|path| is_open(path)));
+    }
+    open
+}
+
+trait Mode {
+    fn mode_bits(&self) -> u32;
+}
+
+impl Mode for fs::Metadata {
+    fn mode_bits(&self) -> u32 {
+        self.permissions().mode()
+    }
+}
+
+#[test]
+fn files_are_for_nobody_else_and_those_of_before_are_closed() {
+    let mut cluster = Cluster::start(1);
+    let home = cluster.nodes[0].sandbox.path().to_path_buf();
+    let parts = ["data", "wal", "meta", "replicator", "backups"];
+    let all_open = || parts.map(|part| open_to_others(&home.join(part))).concat();
+    cluster.create_database("d");
+    cluster.client(0).write("d", "m v=1 1");
+    let to = home.join("backups").display().to_string();
+    let url = cluster.urls()[0].clone();
+    let back_up = ["backup", "--to", &to, "--url", &url];
+    let copied = cluster.nodes[0].sandbox.command(&back_up).status();
+    assert!(copied.unwrap().success());
+    assert_eq!(all_open(), Vec::<PathBuf>::new());
+
+    // The permissions that older versions left.
+    cluster.nodes[0].kill();
+    for part in &parts[..4] {
+        let mut all = process_tests::node::files_below(&home.join(part), "");
+        assert!(!all.is_empty(), "{part}");
+        for file in all.drain(..) {
+            fs::set_permissions(&file, Permissions::from_mode(0o644)).unwrap();
+            let directory = file.parent().unwrap();
+            fs::set_permissions(directory, Permissions::from_mode(0o755)).unwrap();
+        }
+        fs::set_permissions(home.join(part), Permissions::from_mode(0o755)).unwrap();
+    }
+    assert!(!all_open().is_empty());
+    cluster.nodes[0].start();
+    cluster.wait_for_leader();
+    assert_eq!(all_open(), Vec::<PathBuf>::new());
+}

@@ -1,0 +1,217 @@
+//! A cluster with authentication and TLS.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use process_tests::cluster::HEAL;
+use process_tests::node::quoted;
+use process_tests::{Cluster, tools, wait};
+
+/// Sends a request with curl and accepts any certificate.
+fn curl(arguments: &[&str]) -> String {
+    let mut command = Command::new("curl");
+    command
+        .args(["--silent", "--insecure", "--noproxy", "*"])
+        .args(["--max-time", "20", "--write-out", " %{http_code}"])
+        .args(arguments);
+    let output = command.output().expect("curl");
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+#[test]
+fn nodes_know_each_other_where_users_must_show_who_they_are() {
+    let place = tempfile::tempdir().unwrap();
+    let (certificate, key) = (place.path().join("cert.pem"), place.path().join("key.pem"));
+    // As documented: one certificate for all nodes, without their addresses.
+    tools::run(
+        Command::new("openssl")
+            .args(["req", "-x509", "-newkey", "rsa:4096", "-nodes"])
+            .args(["-days", "365", "-subj", "/CN=hyperbytedb"])
+            .arg("-keyout")
+            .arg(&key)
+            .arg("-out")
+            .arg(&certificate),
+    );
+    let mut cluster = Cluster::new(3);
+    for (section, name, value) in [
+        ("server", "tls_enabled", "true".to_string()),
+        ("server", "tls_cert_path", quoted(&certificate)),
+        ("server", "tls_key_path", quoted(&key)),
+        ("auth", "enabled", "true".to_string()),
+        ("metrics", "require_auth", "true".to_string()),
+        ("cluster", "tls_ca_path", quoted(&certificate)),
+        ("cluster", "secret", "\"what-all-three-share\"".to_string()),
+    ] {
+        cluster.set(section, name, &value);
+    }
+    for node in &mut cluster.nodes {
+        node.start();
+    }
+    let ask = |at: usize, user: &str, path: &str, body: &str| {
+        let url = format!("https://{}{path}", cluster.nodes[at].address);
+        let form = format!("q={body}");
+        match path.starts_with("/write") {
+            true => curl(&["-u", user, "--data-binary", body, &url]),
+            false => curl(&["-u", user, "--data-urlencode", &form, &url]),
+        }
+    };
+    // The first admin can be created through any node.
+    wait::until("the first user is made", HEAL, || {
+        let create = "CREATE USER root WITH PASSWORD 'pw' WITH ALL PRIVILEGES";
+        ask(2, "", "/query", create).ends_with(" 200").then_some(())
+    });
+    assert!(ask(2, "root:pw", "/query", "CREATE DATABASE d").ends_with(" 200"));
+    assert!(ask(1, "root:pw", "/query", "CREATE USER u WITH PASSWORD 'u'").ends_with(" 200"));
+    assert!(ask(0, "root:pw", "/query", "GRANT WRITE ON d TO u").ends_with(" 200"));
+    for at in 0..3 {
+        wait::until("the right holds everywhere", HEAL, || {
+            let written = ask(at, "u:u", "/write?db=d", &format!("m v={at} {}", at + 1));
+            written.ends_with(" 204").then_some(())
+        });
+        assert!(ask(at, "u:no", "/write?db=d", "m v=1 1").ends_with(" 401"));
+    }
+    for at in 0..3 {
+        wait::until("all points are everywhere", HEAL, || {
+            let found = ask(at, "root:pw", "/query?db=d", "SELECT count(v) FROM m");
+            found.contains(",3]").then_some(())
+        });
+    }
+    let metrics = format!("https://{}/metrics", cluster.nodes[0].replicator_address);
+    assert!(curl(&[&metrics]).ends_with(" 401"));
+    assert!(curl(&["-u", "u:wrong", &metrics]).ends_with(" 401"));
+    assert!(curl(&["-u", "u:u", &metrics]).contains("hyperbytedb_replicator_up 1"));
+    // A client that pretends to be a node.
+    let url = format!("https://{}/write?db=d", cluster.nodes[0].address);
+    let forged = ["-u", "u:u", "-H", "X-Hyperbytedb-Replicated: true"];
+    let forged = [&forged[..], &["--data-binary", "m v=9 9", &url]].concat();
+    assert!(curl(&forged).ends_with(" 403"));
+
+    // A node with another secret is refused, and both sides log the reason.
+    cluster.nodes[2].kill();
+    cluster.nodes[2]
+        .sandbox
+        .set("cluster", "secret", "\"something-else\"");
+    cluster.nodes[2].start();
+    for at in [0, 2] {
+        wait::until("the log names the secret", HEAL, || {
+            let log = cluster.nodes[at].replicator_log();
+            log.contains("cluster.secret").then_some(())
+        });
+    }
+}
+
+fn openssl(arguments: &[&str], within: &Path) {
+    tools::run(Command::new("openssl").args(arguments).current_dir(within));
+}
+
+/// A certificate for 127.0.0.1 and its key, preceded by the certificate of the CA that signed it.
+fn signed(within: &Path) -> [PathBuf; 3] {
+    let new_key = ["-newkey", "rsa:2048", "-nodes"];
+    let authority = [
+        "-subj",
+        "/CN=authority",
+        "-keyout",
+        "ca.key",
+        "-out",
+        "ca.pem",
+    ];
+    openssl(
+        &[&["req", "-x509"], &new_key[..], &authority].concat(),
+        within,
+    );
+    let node = [
+        "-subj", "/CN=node", "-keyout", "key.pem", "-out", "node.csr",
+    ];
+    openssl(&[&["req"], &new_key[..], &node].concat(), within);
+    fs::write(within.join("names"), "subjectAltName=IP:127.0.0.1").unwrap();
+    let sign = [
+        "x509", "-req", "-in", "node.csr", "-CA", "ca.pem", "-CAkey", "ca.key",
+    ];
+    let to = ["-CAcreateserial", "-extfile", "names", "-out", "cert.pem"];
+    openssl(&[&sign[..], &to].concat(), within);
+    ["ca.pem", "cert.pem", "key.pem"].map(|name| within.join(name))
+}
+
+/// Without a secret, a certificate of the CA identifies a node.
+#[test]
+fn nodes_know_each_other_by_their_certificates() {
+    let place = tempfile::tempdir().unwrap();
+    let [authority, certificate, key] = signed(place.path());
+    let mut cluster = Cluster::new(3);
+    for (section, name, value) in [
+        ("server", "tls_enabled", "true".to_string()),
+        ("server", "tls_cert_path", quoted(&certificate)),
+        ("server", "tls_key_path", quoted(&key)),
+        ("server", "tls_client_ca_path", quoted(&authority)),
+        ("cluster", "tls_ca_path", quoted(&authority)),
+    ] {
+        cluster.set(section, name, &value);
+    }
+    for node in &mut cluster.nodes {
+        node.start();
+    }
+    let (shown, key_shown) = (certificate.display().to_string(), key.display().to_string());
+    let addresses: Vec<String> = cluster
+        .nodes
+        .iter()
+        .map(|node| node.address.clone())
+        .collect();
+    let ask = |at: usize, path: &str, arguments: &[&str]| {
+        let url = format!("https://{}{path}", addresses[at]);
+        let shown = ["--cert", &shown, "--key", &key_shown];
+        curl(&[&shown[..], arguments, &[&url]].concat())
+    };
+    let await_points = |points: &str| {
+        for at in 0..3 {
+            wait::until("the points are everywhere", HEAL, || {
+                let count = ["--data-urlencode", "q=SELECT count(v) FROM m"];
+                let found = ask(at, "/query?db=d", &count);
+                found.contains(points).then_some(())
+            });
+        }
+    };
+    wait::until("the database is made", HEAL, || {
+        let made = ask(2, "/query", &["--data-urlencode", "q=CREATE DATABASE d"]);
+        made.ends_with(" 200").then_some(())
+    });
+    assert!(ask(1, "/write?db=d", &["--data-binary", "m v=1 1"]).ends_with(" 204"));
+    await_points(",1]");
+    // A client that pretends to be a node, but has no certificate.
+    let url = format!("https://{}/write?db=d", addresses[0]);
+    let forged = ["-H", "X-Hyperbytedb-Replicated: true"];
+    let forged = [&forged[..], &["--data-binary", "m v=9 9", &url]].concat();
+    assert!(curl(&forged).ends_with(" 403"));
+
+    // The CA is replaced while all nodes are running. A node that starts afterwards knows only the new one.
+    let ends = |address: &String| {
+        const NAME: &str = "hyperbytedb_replicator_tls_certificate_expires_timestamp_seconds ";
+        let metrics = curl(&[&format!("https://{address}/metrics")]);
+        let value = metrics.lines().find_map(|line| line.strip_prefix(NAME));
+        value.map(str::to_string)
+    };
+    let nodes = cluster.nodes.iter();
+    let replicators: Vec<String> = nodes.map(|node| node.replicator_address.clone()).collect();
+    let before: Vec<_> = replicators.iter().map(ends).collect();
+    let other = tempfile::tempdir().unwrap();
+    for (new, old) in signed(other.path())
+        .iter()
+        .zip([&authority, &certificate, &key])
+    {
+        fs::copy(new, old).unwrap();
+    }
+    for (replicator, before) in replicators.iter().zip(before) {
+        assert!(before.as_ref().is_some_and(|end| end != "0"));
+        wait::until("a replicator has the new certificate", HEAL, || {
+            (ends(replicator) != before).then_some(())
+        });
+    }
+    cluster.nodes[0].kill();
+    cluster.nodes[0].start();
+    wait::until("a node writes again", HEAL, || {
+        let written = ask(0, "/write?db=d", &["--data-binary", "m v=2 2"]);
+        written.ends_with(" 204").then_some(())
+    });
+    assert!(ask(1, "/write?db=d", &["--data-binary", "m v=3 3"]).ends_with(" 204"));
+    await_points(",3]");
+}

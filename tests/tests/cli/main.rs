@@ -1,0 +1,14 @@
+//! The commands of `hyperbytedb` other than the server.
+
+// Clippy allows `unwrap` in tests, but not in their helpers.
+#![allow(clippy::unwrap_used)]
+
+mod backup;
+mod commands;
+mod convert;
+mod doctor;
+mod first_start;
+mod import;
+mod inspect;
+mod migrate;
+mod migrate_model;

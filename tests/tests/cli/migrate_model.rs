@@ -1,0 +1,46 @@
+//! Black-box tests of a migration from a real InfluxDB, driven by seeds.
+//!
+//! `scenario` moves a server that is in use, and compares the result with a ledger of acknowledged changes. `planted`
+//! spoils a complete migration, and expects `migrate verify` to name each fault.
+//!
+//! `make migration` runs many seeds. `MIGRATION_SEEDS=200` sets the number of moves, `PLANTED_SEEDS=10` the number of
+//! rounds of 20 faults, and `MIGRATION_SEED=7` or `PLANTED_SEED=7` repeats one. A seed does not decide where a kill hits
+//! `migrate`, so a repeated move can take another course; a failure prints the history.
+
+mod change;
+mod generate;
+mod ledger;
+mod planted;
+mod scenario;
+mod session;
+mod state;
+mod subscriber;
+mod target;
+
+use std::panic;
+
+use process_tests::setting;
+
+/// Runs all seeds even if some fail, because a long run should report every fault that it can find.
+fn for_each_seed(variable: &str, default_count: u64, run: fn(u64)) {
+    let seeds = match setting::given(variable) {
+        Some(seed) => seed..seed + 1,
+        None => 0..setting::number(&format!("{variable}S"), default_count),
+    };
+    let fails = |seed: &u64| {
+        eprintln!("{variable}={seed}");
+        panic::catch_unwind(|| run(*seed)).is_err()
+    };
+    let failed: Vec<u64> = seeds.filter(fails).collect();
+    assert!(failed.is_empty(), "failed with {variable} in {failed:?}");
+}
+
+#[test]
+fn move_under_random_changes_ends_as_the_ledger_says() {
+    for_each_seed("MIGRATION_SEED", 3, scenario::run);
+}
+
+#[test]
+fn verify_names_each_planted_fault() {
+    for_each_seed("PLANTED_SEED", 2, planted::run);
+}

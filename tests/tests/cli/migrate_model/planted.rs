@@ -1,0 +1,334 @@
+//! One round of 20 faults, planted after a complete migration. `migrate verify` must name each one and fail.
+//!
+//! Each fault in the data has a database of its own, and damage to files is undone after its check, so that no fault
+//! can stand in for another.
+
+use std::fs;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use flate2::read::MultiGzDecoder;
+use process_tests::InfluxDb;
+use process_tests::node::files_below;
+use serde_json::{Value, json};
+
+use crate::migrate_model::change::{AUTOGEN, Change, Delete, Point, Series, Write};
+use crate::migrate_model::generate::{DAY, FIELDS, Generator, MONDAY};
+use crate::migrate_model::session::{Outcome, Session, text};
+use crate::migrate_model::target::{ADMIN, Target};
+
+const WEEK: i64 = 7 * DAY;
+const SHARDS: usize = 2;
+const HOSTS: [&str; 3] = ["a", "b", "c"];
+const POINTS_PER_SERIES: usize = 40;
+const STEP: i64 = 60_000_000_000;
+/// The database without a fault in its data.
+const INTACT: &str = "intact";
+const FLIPPED_BITS: usize = 7;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Side {
+    Old,
+    New,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Extent {
+    Point,
+    Series,
+    Shard,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Action {
+    ChangeValue,
+    Add(Extent),
+    Remove(Extent),
+}
+
+/// The faults in the data, with the words by which `verify` reports them.
+const KINDS: [(Side, Action, &str); 11] = {
+    use Action::{Add, ChangeValue, Remove};
+    use Extent::{Point, Series, Shard};
+    [
+        (Side::New, ChangeValue, "changed here by a client"),
+        (Side::New, Remove(Point), "deleted here by a client"),
+        (Side::New, Remove(Series), "deleted here by a client"),
+        (Side::New, Remove(Shard), "deleted here by a client"),
+        (Side::Old, ChangeValue, "different"),
+        (Side::Old, Add(Point), "missing"),
+        (Side::Old, Add(Series), "missing"),
+        (Side::Old, Add(Shard), "missing"),
+        (Side::Old, Remove(Point), "no longer in InfluxDB"),
+        (Side::Old, Remove(Series), "no longer in InfluxDB"),
+        (Side::Old, Remove(Shard), "no longer in InfluxDB"),
+    ]
+};
+
+/// A fault in the data, and how it must be reported.
+#[derive(Debug)]
+struct Fault {
+    database: String,
+    change: String,
+    /// The start of each line about it: the shard, and the series and field if it has only one.
+    subject: String,
+    words: &'static str,
+}
+
+struct Round {
+    generator: Generator,
+    target: Target,
+    /// The faults that `verify` did not report properly.
+    failures: Vec<String>,
+}
+
+pub fn run(seed: u64) {
+    let influxdb = InfluxDb::start().unwrap();
+    let old = Session {
+        client: influxdb.client(),
+        login: ADMIN,
+    };
+    let mut round = Round {
+        generator: Generator::new(seed),
+        target: Target::start(1, false),
+        failures: Vec::new(),
+    };
+    let contents: Vec<Write> = (0..KINDS.len())
+        .map(|index| round.fill(old, &format!("fault{index}")))
+        .collect();
+    round.fill(old, INTACT);
+    let backups = tempfile::tempdir().unwrap();
+    let [before, after] = ["before", "after"].map(|name| backups.path().join(name));
+    influxdb.back_up(&before, None);
+    round.migrate("run", path(&before), None).assert_success();
+    (round.migrate("verify", path(&before), None)).assert_success();
+
+    for _ in 0..FLIPPED_BITS {
+        round.flip_bit(&before);
+    }
+    round.remove_archive(&before);
+
+    let faults: Vec<Fault> = (KINDS.into_iter().zip(&contents))
+        .map(|(kind, content)| round.plant(old, kind, content))
+        .collect();
+    let intact_shard = shard_id(old, INTACT, round.generator.random.below(SHARDS));
+    round.verify_faults(old.client.url(), &faults);
+    influxdb.back_up(&after, None);
+    round.verify_faults(path(&after), &faults);
+    let directory = influxdb.stop();
+    round.verify_faults(path(directory.path()), &faults);
+    round.remove_shard_directory(directory.path(), intact_shard);
+    assert!(round.failures.is_empty(), "{}", round.failures.join("\n"));
+}
+
+impl Round {
+    fn migrate(&self, verb: &str, source: &str, database: Option<&str>) -> Outcome {
+        let arguments = ["migrate", verb, "--from", source];
+        let mut command = self.target.command(0, &arguments, "--to");
+        command.args(database.iter().flat_map(|name| ["--db", name]));
+        Outcome::from_run(&mut command)
+    }
+
+    /// Creates a database, and returns its points.
+    fn fill(&mut self, old: Session, database: &str) -> Write {
+        let mut points = Vec::new();
+        for shard in 0..SHARDS as i64 {
+            for host in HOSTS {
+                for index in 0..POINTS_PER_SERIES as i64 {
+                    let fields = FIELDS.map(|name| (name.to_string(), self.generator.value(name)));
+                    points.push(Point {
+                        series: Series {
+                            measurement: "cpu".to_string(),
+                            host: host.to_string(),
+                            rack: String::new(),
+                        },
+                        fields: fields.to_vec(),
+                        time: MONDAY + shard * WEEK + index * STEP,
+                    });
+                }
+            }
+        }
+        let write = Write {
+            database: database.to_string(),
+            policy: AUTOGEN.to_string(),
+            points,
+        };
+        old.query("", &format!("CREATE DATABASE {database}"));
+        old.apply(&Change::Write(write.clone()));
+        write
+    }
+
+    fn plant(
+        &mut self,
+        old: Session,
+        (side, action, words): (Side, Action, &'static str),
+        content: &Write,
+    ) -> Fault {
+        let mut point = self.generator.pick(&content.points);
+        let (field, mut value) = self.generator.pick(&point.fields);
+        match action {
+            Action::ChangeValue => value = nearest_other(&value),
+            Action::Add(Extent::Point) => point.time += 1,
+            Action::Add(Extent::Series) => point.series.host = "added".to_string(),
+            Action::Add(Extent::Shard) => point.time += SHARDS as i64 * WEEK,
+            Action::Remove(_) => {}
+        }
+        point.fields = vec![(field.clone(), value)];
+        let change = match action {
+            Action::Remove(extent) => Change::Delete(removal(&content.database, &point, extent)),
+            _ => Change::Write(Write {
+                points: vec![point.clone()],
+                ..content.clone()
+            }),
+        };
+        let week = ((point.time - MONDAY) / WEEK) as usize;
+        match side {
+            Side::Old => old.apply(&change),
+            Side::New => self.target.session(0).apply(&change),
+        }
+        let shard = shard_id(old, &content.database, week);
+        let subject = match action {
+            Action::Remove(Extent::Shard) => format!("shard {shard}: "),
+            Action::Remove(_) => format!("shard {shard}: {} ", point.series),
+            _ => format!("shard {shard}: {} {field} ", point.series),
+        };
+        Fault {
+            database: content.database.clone(),
+            change: format!("{side:?}: {change}"),
+            subject,
+            words,
+        }
+    }
+
+    fn verify_faults(&mut self, source: &str, faults: &[Fault]) {
+        (self.migrate("verify", source, Some(INTACT))).assert_success();
+        for fault in faults {
+            let outcome = self.migrate("verify", source, Some(&fault.database));
+            let lines = outcome.text.lines();
+            let mut findings = lines.filter(|line| line.contains(" cpu,host=")).peekable();
+            let is_named = findings.peek().is_some()
+                && findings.all(|line| line.contains(&fault.subject) && line.contains(fault.words));
+            let description = format!(
+                "{} (in {}, from {source}; expected `{}… {}`)",
+                fault.change, fault.database, fault.subject, fault.words
+            );
+            self.judge(&description, &outcome, 5, is_named);
+        }
+    }
+
+    fn judge(&mut self, fault: &str, outcome: &Outcome, status: i32, is_named: bool) {
+        if outcome.status != Some(status) || !is_named {
+            self.failures.push(format!(
+                "{fault}: exit {:?} (expected {status}), named: {is_named}\n{}",
+                outcome.status, outcome.text
+            ));
+        }
+    }
+
+    /// Expects `verify` to name the shard of an archive that it cannot read, or the file.
+    fn verify_archive(&mut self, fault: &str, archive: &Path) {
+        let name = archive.file_name().unwrap().to_str().unwrap();
+        // The name is TIME.sID.tar.gz.
+        let shard = &name.split('.').nth(1).unwrap()[1..];
+        let outcome = self.migrate("verify", path(archive.parent().unwrap()), None);
+        let is_named = outcome.text.contains(name) || names_shard(&outcome.text, shard);
+        self.judge(&format!("{fault} {name}"), &outcome, 3, is_named);
+    }
+
+    fn any_archive(&mut self, backup: &Path) -> (PathBuf, Vec<u8>) {
+        let archive = self.generator.pick(&files_below(backup, ".tar.gz"));
+        let bytes = fs::read(&archive).unwrap();
+        (archive, bytes)
+    }
+
+    fn flip_bit(&mut self, backup: &Path) {
+        let (archive, original) = self.any_archive(backup);
+        let (bit, damaged) = loop {
+            // Headers and checksums are a small part of the file, so they get a share of their own.
+            let bits = original.len() * 8;
+            let bit = match self.generator.random.below(6) {
+                0 => self.generator.random.below(32 * 8),
+                1 => bits - 1 - self.generator.random.below(16 * 8),
+                _ => self.generator.random.below(bits),
+            };
+            let mut damaged = original.clone();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            // Some bits change nothing, such as those of the time in the header.
+            if gunzip(&damaged) != gunzip(&original) {
+                break (bit, damaged);
+            }
+        };
+        fs::write(&archive, damaged).unwrap();
+        let fault = format!("flipped bit {bit} in the {} bytes of", original.len());
+        self.verify_archive(&fault, &archive);
+        fs::write(&archive, original).unwrap();
+    }
+
+    fn remove_archive(&mut self, backup: &Path) {
+        let (archive, original) = self.any_archive(backup);
+        fs::remove_file(&archive).unwrap();
+        self.verify_archive("removed", &archive);
+        fs::write(&archive, original).unwrap();
+    }
+
+    fn remove_shard_directory(&mut self, directory: &Path, shard: u64) {
+        for tree in ["data", "wal"] {
+            let shard_directory = directory.join(format!("{tree}/{INTACT}/{AUTOGEN}/{shard}"));
+            fs::remove_dir_all(shard_directory).unwrap();
+        }
+        let outcome = self.migrate("verify", path(directory), Some(INTACT));
+        let is_named = names_shard(&outcome.text, &shard.to_string());
+        self.judge(&format!("removed shard {shard}"), &outcome, 3, is_named);
+    }
+}
+
+/// The delete of a point, or of its series or everything in its shard.
+fn removal(database: &str, point: &Point, extent: Extent) -> Delete {
+    let shard_start = point.time - (point.time - MONDAY) % WEEK;
+    Delete {
+        database: database.to_string(),
+        measurement: Some(point.series.measurement.clone()),
+        host: (extent != Extent::Shard).then(|| point.series.host.clone()),
+        time: Some(match extent {
+            Extent::Point => point.time..point.time + 1,
+            Extent::Series | Extent::Shard => shard_start..shard_start + WEEK,
+        }),
+    }
+}
+
+/// The smallest change of a value.
+fn nearest_other(value: &Value) -> Value {
+    match value {
+        Value::Bool(flag) => json!(!flag),
+        Value::String(string) => json!(string.replacen('s', "r", 1)),
+        _ => match value.as_i64() {
+            Some(integer) => json!(integer + 1),
+            None => json!(value.as_f64().unwrap().next_up()),
+        },
+    }
+}
+
+/// The id of a database's shard for the given week after [`MONDAY`].
+fn shard_id(old: Session, database: &str, week: usize) -> u64 {
+    let start = format!("2024-01-{:02}T00:00:00Z", 1 + 7 * week);
+    let shards = old.rows("SHOW SHARDS");
+    let mut shards = shards.iter();
+    let shard = shards.find(|row| row[1] == database && text(&row[4]) == start);
+    shard.unwrap()[0].as_u64().unwrap()
+}
+
+fn names_shard(output: &str, id: &str) -> bool {
+    let mut after_word = output.split("shard ").skip(1);
+    after_word.any(|rest| rest.split(|c: char| !c.is_ascii_digit()).next() == Some(id))
+}
+
+/// The content of a gzip file, or `None` if it is invalid.
+fn gunzip(bytes: &[u8]) -> Option<Vec<u8>> {
+    let mut content = Vec::new();
+    MultiGzDecoder::new(bytes).read_to_end(&mut content).ok()?;
+    Some(content)
+}
+
+fn path(path: &Path) -> &str {
+    path.to_str().unwrap()
+}

@@ -1,0 +1,324 @@
+//! One move from InfluxDB, in which a seed chooses the changes of clients, the steps of the operator and the faults.
+//!
+//! Every third seed moves into three nodes, and two of three use authentication on both sides.
+
+mod check;
+mod live;
+mod operator;
+
+use std::time::{Duration, Instant};
+
+use process_tests::InfluxDb;
+use process_tests::fault_proxy::{FaultProxy, Way};
+use tempfile::TempDir;
+
+use crate::migrate_model::change::{AUTOGEN, Change, UserChange};
+use crate::migrate_model::generate::{DATABASES, Generator, USERS};
+use crate::migrate_model::ledger::Ledger;
+use crate::migrate_model::session::{Login, Session};
+use crate::migrate_model::state::Schema;
+use crate::migrate_model::subscriber::Subscriber;
+use crate::migrate_model::target::{self, Target};
+use operator::Backup;
+
+const OLD_ADMIN: Login = Login {
+    user: "root",
+    password: "old-admin-secret",
+};
+const STEPS: usize = 70;
+
+struct Scenario {
+    generator: Generator,
+    history: History,
+    /// `None` once it is stopped.
+    old: Option<InfluxDb>,
+    old_has_auth: bool,
+    target: Target,
+    /// InfluxDB sends its copies through it to the first node; `None` if it sends them directly.
+    proxy: Option<FaultProxy>,
+    subscriber: Subscriber,
+    /// The changes that each side has acknowledged.
+    old_changes: Vec<Change>,
+    new_changes: Vec<Change>,
+    /// The times of the events that were written after the migration opened.
+    overlap: Vec<i64>,
+    backups: TempDir,
+    /// A backup that no run has read yet, and that is newer than the source of the last run.
+    unread_backup: Option<Backup>,
+    /// The backup that the earliest run has read.
+    first_backup: Option<Backup>,
+    /// The second since 1970 in which the source of the last complete run was made.
+    last_source_second: i64,
+    last_run_time: Duration,
+}
+
+/// What happened, printed if the test fails.
+struct History {
+    start: Instant,
+    lines: Vec<String>,
+}
+
+impl History {
+    fn record(&mut self, line: impl AsRef<str>) {
+        let seconds = self.start.elapsed().as_secs_f64();
+        self.lines.push(format!("{seconds:7.3} {}", line.as_ref()));
+    }
+}
+
+impl Drop for History {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("history:\n{}", self.lines.join("\n"));
+        }
+    }
+}
+
+pub fn run(seed: u64) {
+    let mut scenario = Scenario::start(seed);
+    scenario.fill_old();
+    scenario.fill_new();
+    scenario.open();
+    for _ in 0..STEPS {
+        scenario.step();
+    }
+    let directory = scenario.stop_old();
+    scenario.finish(directory.path());
+    scenario.check();
+}
+
+impl Scenario {
+    fn start(seed: u64) -> Self {
+        let (nodes, has_auth) = [(1, false), (1, true), (3, true)][(seed % 3) as usize];
+        let mut generator = Generator::new(seed);
+        let mut history = History {
+            start: Instant::now(),
+            lines: Vec::new(),
+        };
+        history.record(format!(
+            "seed {seed}: {nodes} nodes, authentication {has_auth}"
+        ));
+        let old = InfluxDb::start_with(&[
+            ("INFLUXDB_SUBSCRIBER_ENABLED", "true"),
+            ("INFLUXDB_HTTP_AUTH_ENABLED", &has_auth.to_string()),
+        ]);
+        let target = Target::start(nodes, has_auth);
+        let has_proxy = !generator.one_in(4);
+        Self {
+            generator,
+            history,
+            old: Some(old.unwrap()),
+            old_has_auth: has_auth,
+            proxy: has_proxy.then(|| FaultProxy::start("127.0.0.1", target.address(0))),
+            target,
+            subscriber: Subscriber::start(),
+            old_changes: Vec::new(),
+            new_changes: Vec::new(),
+            overlap: Vec::new(),
+            backups: TempDir::with_prefix("backups-").unwrap(),
+            unread_backup: None,
+            first_backup: None,
+            last_source_second: 0,
+            last_run_time: Duration::from_millis(200),
+        }
+    }
+
+    fn old(&self) -> Session<'_> {
+        Session {
+            client: self.old.as_ref().unwrap().client(),
+            login: OLD_ADMIN,
+        }
+    }
+
+    /// A node that runs; starts the only node if it is stopped.
+    fn any_node(&mut self) -> usize {
+        if self.target.running().is_empty() {
+            self.start_nodes();
+        }
+        self.generator.pick(&self.target.running())
+    }
+
+    fn start_nodes(&mut self) {
+        if !self.target.is_complete() {
+            self.history.record("start the stopped node");
+            self.target.start_all();
+        }
+    }
+
+    fn apply_old(&mut self, change: Change) {
+        self.history.record(format!("old: {}", describe(&change)));
+        self.old().apply(&change);
+        self.old_changes.push(change);
+    }
+
+    fn apply_new(&mut self, change: Change) {
+        let result = self.try_apply_new(change);
+        result.unwrap_or_else(|refusal| panic!("the node refused a change: {refusal}"));
+    }
+
+    fn try_apply_new(&mut self, change: Change) -> Result<(), String> {
+        let node = self.any_node();
+        (self.history).record(format!("node {node}: {}", describe(&change)));
+        self.target.session(node).try_apply(&change)?;
+        self.new_changes.push(change);
+        Ok(())
+    }
+
+    fn fill_old(&mut self) {
+        self.apply_old(create_admin(OLD_ADMIN));
+        for database in &DATABASES[..2] {
+            self.apply_old(create_database(database));
+            let change = self.generator.create_policy();
+            self.apply_old(Change::Policy {
+                database: database.to_string(),
+                name: "archive".to_string(),
+                change,
+            });
+            for policy in [AUTOGEN, "archive"] {
+                let write = self.generator.write(database, policy, 30);
+                self.apply_old(write);
+            }
+        }
+        for _ in 0..6 {
+            let change = self.generator.user_change(&Schema::read(self.old()));
+            self.apply_old(change);
+        }
+        self.create_live_database();
+    }
+
+    /// What clients do before the migration opens. They delete nothing, because that would not hide the old points.
+    fn fill_new(&mut self) {
+        self.new_changes.push(create_admin(target::ADMIN));
+        if self.generator.one_in(3) {
+            let database = self.generator.pick(&DATABASES);
+            self.apply_new(create_database(database));
+            self.target.schema();
+            let write = self.generator.write(database, AUTOGEN, 20);
+            self.apply_new(write);
+        }
+        if self.generator.one_in(3) {
+            let change = self.generator.user_change(&self.target.schema());
+            self.apply_new(change);
+        }
+    }
+
+    fn step(&mut self) {
+        match self.generator.random.below(100) {
+            0..=35 => self.change_old(),
+            36..=63 => self.change_new(),
+            64..=68 => self.write_old_event(),
+            69..=73 => self.write_new_event(),
+            74..=76 => self.log_in(),
+            77..=78 => self.subscribe(),
+            79..=81 => self.back_up(),
+            82..=85 => self.run_from_backup(),
+            86..=88 => self.run_from_url(),
+            89 => self.run_from_outdated_backup(),
+            90..=93 => self.disturb_copies(),
+            94..=96 => self.stop_or_start_node(),
+            _ => self.compact(),
+        }
+    }
+
+    fn change_old(&mut self) {
+        let change = self.generator.change(&Schema::read(self.old()));
+        self.apply_old(change);
+    }
+
+    fn change_new(&mut self) {
+        self.any_node();
+        let change = self.generator.change(&self.target.schema());
+        self.apply_new(change);
+    }
+
+    /// A login replaces InfluxDB's hash of the password. That must not count as a client's change of the user.
+    fn log_in(&mut self) {
+        let node = self.any_node();
+        let user = self.generator.pick(&USERS);
+        let old = Ledger::from_changes(&self.old_changes);
+        if let Some(password) = old.password(user) {
+            let mut session = self.target.session(node);
+            session.login = Login { user, password };
+            let accepted = session.logs_in();
+            (self.history).record(format!("node {node}: login {user}:{password}: {accepted}"));
+        }
+    }
+
+    fn disturb_copies(&mut self) {
+        let Some(proxy) = &self.proxy else { return };
+        match self.generator.random.below(4) {
+            0 | 1 => {
+                self.history.record("hold copies back");
+                proxy.set(Way::CUT, Way::default());
+            }
+            2 => {
+                self.history.record("deliver the copies that wait");
+                proxy.heal();
+            }
+            _ => {
+                self.history.record("drop the copies that wait");
+                proxy.reset();
+                proxy.heal();
+            }
+        }
+    }
+
+    fn stop_or_start_node(&mut self) {
+        if !self.target.is_complete() {
+            return self.start_nodes();
+        }
+        self.stop_a_node();
+        for _ in 0..3 {
+            self.change_old();
+        }
+    }
+
+    /// At most one node is stopped at a time, so that a cluster keeps its majority.
+    fn stop_a_node(&mut self) {
+        self.start_nodes();
+        let (node, kill) = (self.any_node(), self.generator.one_in(2));
+        let signal = if kill { "SIGKILL" } else { "SIGTERM" };
+        self.history.record(format!("node {node}: {signal}"));
+        self.target.stop(node, kill);
+    }
+
+    fn compact(&mut self) {
+        let node = self.any_node();
+        self.history.record(format!("node {node}: compact"));
+        self.target.compact(node);
+    }
+
+    /// Returns InfluxDB's directory.
+    fn stop_old(&mut self) -> TempDir {
+        self.check_old();
+        self.history.record("stop InfluxDB");
+        let directory = self.old.take().unwrap().stop();
+        // Copies cannot arrive from a stopped server.
+        self.proxy = None;
+        directory
+    }
+}
+
+fn describe(change: &Change) -> String {
+    match change {
+        Change::Delete(delete) => format!("{change} (in {})", delete.database),
+        Change::CreateDatabase { existed: true, .. } => format!("{change} (exists)"),
+        _ => change.to_string(),
+    }
+}
+
+fn create_admin(login: Login) -> Change {
+    Change::User {
+        name: login.user.to_string(),
+        change: UserChange::Create {
+            password: login.password.to_string(),
+            admin: true,
+        },
+    }
+}
+
+fn create_database(name: &str) -> Change {
+    Change::CreateDatabase {
+        name: name.to_string(),
+        existed: false,
+    }
+}

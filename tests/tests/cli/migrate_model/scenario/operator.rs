@@ -1,0 +1,233 @@
+//! The commands of the operator who moves the server.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::thread;
+use std::time::Instant;
+
+use process_tests::node::kill_and_reap;
+use process_tests::wait;
+
+use super::live::{current_second, wait_for_next_second};
+use super::{OLD_ADMIN, Scenario};
+use crate::migrate_model::session::Outcome;
+
+#[derive(Debug, Clone)]
+pub struct Backup {
+    path: PathBuf,
+    /// The seconds since 1970 in which it was begun and completed.
+    first_second: i64,
+    last_second: i64,
+}
+
+impl Scenario {
+    /// The first step. Whether a killed one has opened the migration is unknown, so clients wait until one is complete.
+    pub fn open(&mut self) {
+        if !self.generator.one_in(4) {
+            return self.subscribe();
+        }
+        self.back_up();
+        let backup = self.unread_backup.take().unwrap();
+        let source = backup.path.to_str().unwrap();
+        if self.generator.one_in(2) {
+            self.kill_run(source, &[]);
+        }
+        let mut command = self.run_command(source, &[]).0;
+        self.execute(&mut command).assert_success();
+        self.last_source_second = backup.first_second;
+        self.first_backup = Some(backup);
+    }
+
+    pub fn subscribe(&mut self) {
+        self.start_nodes();
+        let url = self.old().client.url().to_string();
+        let mut command = self.command(&["shadow", "subscribe"], &url);
+        if let Some(proxy) = &self.proxy {
+            proxy.heal();
+            command.args(["--destination", &format!("http://{}", proxy.address())]);
+        }
+        self.execute(&mut command).assert_success();
+    }
+
+    pub fn back_up(&mut self) {
+        // The time of a backup is in whole seconds, so it would look older than a source of the same second.
+        wait_for_next_second();
+        let name = format!("backup{}", self.generator.next_serial());
+        self.history.record(format!("old: back up to {name}"));
+        let path = self.backups.path().join(name);
+        let first_second = current_second();
+        self.old.as_ref().unwrap().back_up(&path, None);
+        self.unread_backup = Some(Backup {
+            path,
+            first_second,
+            last_second: current_second(),
+        });
+    }
+
+    pub fn run_from_backup(&mut self) {
+        if self.unread_backup.is_none() {
+            self.back_up();
+        }
+        let backup = self.unread_backup.take().unwrap();
+        let source = backup.path.to_str().unwrap();
+        if self.kill_run_and_give_up(source, &[]) {
+            return;
+        }
+        let mut outcome = self.run_beside_clients(source, &[]).0;
+        // A backup cannot tell a shard that deletes have emptied from one that was left out.
+        let option = "--missing-shards-are-empty";
+        if outcome.status == Some(3) && outcome.text.contains(option) {
+            outcome = self.run_beside_clients(source, &[option]).0;
+        }
+        if outcome.status != Some(3) || !outcome.text.contains("the backup may not hold all") {
+            outcome.assert_success();
+        }
+        self.last_source_second = backup.first_second;
+        self.first_backup.get_or_insert(backup);
+    }
+
+    pub fn run_from_url(&mut self) {
+        self.unread_backup = None;
+        let url = self.old().client.url().to_string();
+        let skips_users = self.generator.one_in(2);
+        let options: &[&str] = if skips_users {
+            &["--skip", "users"]
+        } else {
+            &[]
+        };
+        if self.kill_run_and_give_up(&url, options) {
+            return;
+        }
+        self.last_source_second = current_second();
+        let (outcome, _) = self.run_beside_clients(&url, options);
+        // Passwords are only in the files, so a user can be missing.
+        if skips_users || outcome.status != Some(3) {
+            outcome.assert_success();
+        }
+    }
+
+    pub fn run_from_outdated_backup(&mut self) {
+        let is_outdated = |backup: &Backup| backup.last_second + 1 < self.last_source_second;
+        if let Some(backup) = self.first_backup.clone().filter(is_outdated) {
+            let (mut command, _) = self.run_command(backup.path.to_str().unwrap(), &[]);
+            let outcome = self.execute(&mut command);
+            assert_ne!(outcome.status, Some(0), "{}", outcome.text);
+        }
+    }
+
+    /// The last steps, while clients go on using the new side.
+    pub fn finish(&mut self, directory: &Path) {
+        let source = directory.to_str().unwrap();
+        self.change_new();
+        if self.generator.one_in(2) {
+            self.kill_run(source, &[]);
+            self.change_new();
+        }
+        let (outcome, state) = self.run_beside_clients(source, &[]);
+        outcome.assert_success();
+        for _ in 0..self.generator.random.below(3) {
+            self.change_new();
+        }
+        self.write_new_event();
+        if self.generator.one_in(3) {
+            self.stop_a_node();
+        }
+        self.start_nodes();
+        // The continuous query computes only intervals that are over.
+        wait_for_next_second();
+        if self.generator.one_in(2) {
+            self.target.wait_equal();
+            let arguments = ["migrate", "verify", "--allow-client-changes"];
+            let mut verify = self.command(&arguments, source);
+            self.execute(&mut verify).assert_success();
+        }
+        let node = self.any_node();
+        let arguments = ["migrate", "finish", "--state", &state];
+        let mut finish = self.target.command(node, &arguments, "--to");
+        self.execute(&mut finish).assert_success();
+    }
+
+    /// A command that reads from `source` and talks to any node.
+    fn command(&mut self, arguments: &[&str], source: &str) -> Command {
+        let node = self.any_node();
+        let mut command = self.target.command(node, arguments, "--to");
+        command.args(["--from", source]);
+        if self.old_has_auth && source.starts_with("http://") {
+            command.args(["--from-user", OLD_ADMIN.user]);
+            command.env("INFLUX_PASSWORD", OLD_ADMIN.password);
+        }
+        command
+    }
+
+    /// `migrate run`, and the name of its state file.
+    fn run_command(&mut self, source: &str, options: &[&str]) -> (Command, String) {
+        let state = format!("state{}.jsonl", self.generator.random.below(3));
+        let mut command = self.command(&["migrate", "run", "--state", &state], source);
+        command.args(options);
+        (command, state)
+    }
+
+    fn record_command(&mut self, command: &Command) {
+        let arguments: Vec<_> = command.get_args().map(|a| a.to_string_lossy()).collect();
+        self.history.record(arguments.join(" "));
+    }
+
+    fn execute(&mut self, command: &mut Command) -> Outcome {
+        self.record_command(command);
+        let outcome = Outcome::from_run(command);
+        self.history.record(format!("exit {:?}", outcome.status));
+        outcome
+    }
+
+    /// A complete run, during which clients write and delete on the new side.
+    fn run_beside_clients(&mut self, source: &str, options: &[&str]) -> (Outcome, String) {
+        let (mut command, state) = self.run_command(source, options);
+        let schema = self.target.schema();
+        let changes: Vec<_> = (0..self.generator.random.below(5))
+            .filter_map(|_| self.generator.point_change(&schema))
+            .collect();
+        let interval = self.last_run_time / (changes.len() as u32 + 1);
+        self.record_command(&command);
+        let start = Instant::now();
+        let running = thread::spawn(move || Outcome::from_run(&mut command));
+        for change in changes {
+            wait::within(interval, || running.is_finished().then_some(()));
+            if let Err(refusal) = self.try_apply_new(change) {
+                // The run may have dropped the database or policy.
+                assert!(refusal.contains("not found"), "{refusal}");
+                self.history.record(format!("refused: {refusal}"));
+            }
+        }
+        let outcome = running.join().unwrap();
+        self.last_run_time = start.elapsed();
+        self.history.record(format!("exit {:?}", outcome.status));
+        (outcome, state)
+    }
+
+    /// Sometimes kills a run; returns true if the operator does not repeat it.
+    fn kill_run_and_give_up(&mut self, source: &str, options: &[&str]) -> bool {
+        let kills = self.generator.one_in(2);
+        if kills {
+            self.kill_run(source, options);
+        }
+        kills && self.generator.one_in(2)
+    }
+
+    fn kill_run(&mut self, source: &str, options: &[&str]) {
+        let (mut command, _) = self.run_command(source, options);
+        let delay = self.last_run_time * self.generator.random.below(100) as u32 / 100;
+        self.record_command(&command);
+        // A killed run cannot remove the shards that it has unpacked.
+        command.env("TMPDIR", self.backups.path());
+        command.stdout(Stdio::null()).stderr(Stdio::null());
+        let mut child = command.spawn().unwrap();
+        let status = wait::within(delay, || child.try_wait().unwrap());
+        kill_and_reap(&mut child);
+        self.history.record(match status {
+            Some(status) => format!("ended before the kill: {status}"),
+            None => "SIGKILL".to_string(),
+        });
+        // The run's last request can outlive it, and the next client must see a schema that no longer changes.
+        self.target.wait_ready();
+    }
+}

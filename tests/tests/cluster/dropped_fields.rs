@@ -1,0 +1,153 @@
+//! `ALTER MEASUREMENT … DROP FIELD`, for both executors and in a cluster.
+
+use std::time::Duration;
+
+use process_tests::{Client, Cluster, Sandbox, wait};
+use serde_json::{Value, json};
+
+const DROP: &str = "ALTER MEASUREMENT m DROP FIELD f";
+
+/// Executes a statement without results.
+fn done(client: &Client, statement: &str) {
+    let answer = client.query("d", statement);
+    let expected = json!({"results": [{"statement_id": 0}]});
+    assert_eq!(answer, expected, "{statement}");
+}
+
+fn check(executor: &str) {
+    let sandbox = Sandbox::new().with("flush", "interval_secs", "1").with(
+        "query",
+        "executor",
+        &format!("\"{executor}\""),
+    );
+    let mut node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    client.write("d", "m,h=a f=1,g=1i 1\nm,h=a f=2 2\nm,h=b f=3 3");
+    wait::until("all points are in a file", Duration::from_secs(30), || {
+        let text = client.get("/metrics").text();
+        let is_written = text.contains("\nhyperbytedb_parquet_files 1\n");
+        (is_written && text.contains("\nhyperbytedb_memtable_bytes 0\n")).then_some(())
+    });
+    done(client, DROP);
+    for restart in [false, true] {
+        if restart {
+            node.stop();
+            node = sandbox.start();
+        }
+        let rows = |statement: &str| node.client().rows("d", statement);
+        let only = [[json!(1), json!(1)]];
+        assert_eq!(rows("SELECT * FROM m GROUP BY h"), only);
+        assert_eq!(rows("SELECT g FROM m"), only);
+        assert!(rows("SELECT f FROM m").is_empty());
+        assert!(rows("SELECT count(f), max(f), last(f) FROM m").is_empty());
+        assert!(rows("SELECT g FROM m WHERE f > 0").is_empty());
+        assert_eq!(rows("SHOW FIELD KEYS"), [[json!("g"), json!("integer")]]);
+        assert_eq!(rows("SHOW SERIES"), [[json!("m,h=a")]]);
+        assert_eq!(
+            rows("SHOW TAG VALUES WITH KEY = h"),
+            [[json!("h"), json!("a")]]
+        );
+    }
+    let client = node.client();
+    client.write("d", "m,h=a f=\"text\" 1");
+    let both = [[json!(1), json!("text"), json!(1), json!("a")]];
+    assert_eq!(client.rows("d", "SELECT * FROM m"), both);
+}
+
+#[test]
+fn a_dropped_field_is_gone_and_its_type_is_free() {
+    check("direct");
+}
+
+#[test]
+fn clickhouse_does_not_see_a_dropped_field_either() {
+    check("clickhouse");
+}
+
+#[test]
+fn a_wrong_name_is_refused_and_nothing_is_dropped() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    client.write("d", "m,h=a f=1,g=1 1");
+    for (statement, reason) in [
+        (
+            "ALTER MEASUREMENT m DROP FIELD f, x",
+            "field not found: \"x\"",
+        ),
+        ("ALTER MEASUREMENT m DROP FIELD h", "\"h\" is a tag"),
+        ("ALTER MEASUREMENT n DROP FIELD f", "measurement not found"),
+        (
+            "ALTER MEASUREMENT m ON e DROP FIELD f",
+            "database not found",
+        ),
+    ] {
+        let error = client.refusal("d", statement);
+        assert!(error.contains(reason), "{statement}: {error}");
+    }
+    assert_eq!(client.rows("d", "SELECT f, g FROM m").len(), 1);
+    done(client, "ALTER MEASUREMENT m DROP FIELD f, g ON d");
+    assert!(client.rows("d", "SHOW MEASUREMENTS").is_empty());
+}
+
+/// A node that is away neither keeps the field nor brings it back with what it was given meanwhile.
+#[test]
+fn a_node_that_is_away_does_not_bring_a_dropped_field_back() {
+    let mut cluster = Cluster::new(3);
+    cluster.set("flush", "interval_secs", "1");
+    cluster.set("cluster", "anti_entropy_interval_secs", "1");
+    let mut cluster = cluster.started();
+    cluster.create_database("d");
+    cluster.client(0).write("d", "m,n=0 f=1,g=1 1");
+    let has_rows = |count: u64| {
+        move |answer: &Value| {
+            answer["results"][0]["series"][0]["values"][0][1].as_u64() == Some(count)
+        }
+    };
+    cluster.wait_alike("d", "SELECT count(f) FROM m", has_rows(1));
+    cluster.nodes[2].kill_replicator();
+    // Older than the drop, but the others get it later.
+    cluster
+        .client(2)
+        .write("d", "m,n=2 f=2,g=2 2\nm,n=only f=3 3");
+    cluster.change(0, "d", DROP);
+    cluster.client(1).write("d", "m,n=1 f=\"text\",g=3 4");
+    cluster.nodes[2].start_replicator();
+    cluster.wait_alike("d", "SELECT count(g) FROM m", has_rows(3));
+    cluster.wait_alike("d", "SELECT f FROM m", |answer| {
+        answer["results"][0]["series"][0]["values"] == json!([[4, "text"]])
+    });
+    cluster.wait_alike("d", "SHOW FIELD KEYS", |answer| {
+        let fields = &answer["results"][0]["series"][0]["values"];
+        *fields == json!([["f", "string"], ["g", "float"]])
+    });
+    cluster.wait_alike("d", "SHOW SERIES", |answer| {
+        !answer.to_string().contains("only")
+    });
+    for at in 0..3 {
+        cluster.wait_equal(at);
+    }
+}
+
+#[test]
+fn casts_and_parentheses_in_a_delete_take_effect() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    client.write(
+        "d",
+        "m,site=a,v=x v=1 1\nm,site=a,v=y v=2 2\nm,site=b,v=y v=3 3",
+    );
+    for condition in ["site::field = 'a'", "site::string = 'a'"] {
+        let refusal = client.refusal("d", &format!("DELETE FROM m WHERE {condition}"));
+        assert!(refusal.contains("fields not supported"), "{refusal}");
+    }
+    let _deleted = client.query(
+        "d",
+        "DELETE FROM m WHERE v::tag = 'x'; DELETE FROM m WHERE (time) > 2",
+    );
+    assert_eq!(client.rows("d", "SELECT v::field FROM m"), [[2, 2]]);
+}

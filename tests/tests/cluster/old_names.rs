@@ -1,0 +1,290 @@
+//! What becomes of the old name of a database or measurement: ordinary writes are forwarded, and everything else that
+//! would overwrite renamed data or silently do nothing is refused.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use process_tests::random::Random;
+use process_tests::{Client, Cluster, Node, Sandbox, wait};
+use serde_json::{Value, json};
+
+const EXPORT: &str = "# DDL\nCREATE DATABASE d WITH NAME autogen\nCREATE DATABASE d WITH NAME year\n# DML\n\
+                      # CONTEXT-DATABASE:d\n# CONTEXT-RETENTION-POLICY:autogen\nm v=1 5\nother v=1 5\n\
+                      # CONTEXT-RETENTION-POLICY:year\nother v=2 5\n";
+
+/// The last column of all series of a result.
+fn values(client: &Client, database: &str, statement: &str) -> Value {
+    let response = client.query(database, statement);
+    let series = response["results"][0]["series"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    let rows = series.flat_map(|series| series["values"].as_array().unwrap());
+    rows.filter_map(|row| row.as_array()?.last().cloned())
+        .collect()
+}
+
+/// A node whose point `m v=9 5` in the database `d` would be overwritten by [`EXPORT`].
+fn start(sandbox: &Sandbox) -> Node {
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", "m v=9 5");
+    node
+}
+
+/// Returns the exit status and the messages of an import.
+fn import(sandbox: &Sandbox, node: &Node, content: &str, options: &[&str]) -> (i32, String) {
+    let path = sandbox.path().join("export.txt");
+    std::fs::write(&path, content).unwrap();
+    let import = [
+        "import",
+        "--url",
+        node.url(),
+        "--path",
+        path.to_str().unwrap(),
+    ];
+    let output = sandbox
+        .command(&[&import, options].concat())
+        .output()
+        .unwrap();
+    (
+        output.status.code().unwrap(),
+        String::from_utf8(output.stderr).unwrap(),
+    )
+}
+
+#[test]
+fn import_into_an_old_database_name_is_refused_until_the_name_is_freed() {
+    let sandbox = Sandbox::new();
+    let node = start(&sandbox);
+    let client = node.client();
+    client.run("ALTER DATABASE d RENAME TO keep");
+    for (content, options) in [(EXPORT, &[][..]), ("m v=1 5\n", &["--db", "d"])] {
+        let (status, messages) = import(&sandbox, &node, content, options);
+        assert!(
+            status == 1 && messages.contains("was renamed"),
+            "{status}: {messages}"
+        );
+    }
+    for target in [
+        "/api/v1/import?db=d",
+        "/write?db=d&forward=false",
+        "/api/v2/write?bucket=d&forward=false",
+    ] {
+        assert_eq!(
+            client.send("POST", target, &[], "m v=1 5").unwrap().status,
+            409,
+            "{target}"
+        );
+    }
+    client.run("DROP DATABASE d");
+    assert_eq!(import(&sandbox, &node, EXPORT, &[]).0, 0);
+    assert_eq!(values(client, "d", "SELECT v FROM m"), json!([1]));
+    assert_eq!(values(client, "keep", "SELECT v FROM /.*/"), json!([9]));
+}
+
+#[test]
+fn import_refuses_only_the_lines_with_an_old_measurement_name() {
+    let sandbox = Sandbox::new();
+    let node = start(&sandbox);
+    node.client().run("ALTER MEASUREMENT m ON d RENAME TO keep");
+    let (status, messages) = import(&sandbox, &node, EXPORT, &[]);
+    assert!(
+        status == 3 && messages.contains("1 line was refused"),
+        "{status}: {messages}"
+    );
+    assert_eq!(
+        values(node.client(), "d", "SELECT v FROM keep, m, other"),
+        json!([9, 1])
+    );
+}
+
+#[test]
+fn import_with_db_sends_an_export_there_and_never_merges_databases() {
+    let sandbox = Sandbox::new();
+    let node = start(&sandbox);
+    let client = node.client();
+    assert_eq!(
+        import(&sandbox, &node, EXPORT, &["--db", "copy"]),
+        (0, String::new())
+    );
+    assert_eq!(
+        values(client, "copy", "SELECT v FROM m, year.other"),
+        json!([1, 2])
+    );
+    let two = format!("{EXPORT}# CONTEXT-DATABASE:e\nm v=7 5\n");
+    let (status, messages) = import(&sandbox, &node, &two, &["--db", "copy"]);
+    assert!(
+        status == 1 && messages.contains("merge"),
+        "{status}: {messages}"
+    );
+    assert_eq!(values(client, "copy", "SELECT v FROM m"), json!([1]));
+    assert_eq!(values(client, "d", "SELECT v FROM /.*/"), json!([9]));
+    assert_eq!(client.rows("d", "SHOW RETENTION POLICIES").len(), 1);
+}
+
+#[test]
+fn continuous_query_does_not_overwrite_a_renamed_target() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d; CREATE DATABASE rollup");
+    client.write("d", "m v=1 0\nother v=2 0");
+    client.write("rollup", "m max=9 0");
+    client.run("CREATE CONTINUOUS QUERY q ON d BEGIN SELECT max(v) INTO rollup..:MEASUREMENT FROM /.*/ GROUP BY time(1h) END");
+    client.run("ALTER MEASUREMENT m ON rollup RENAME TO keep; BACKFILL CONTINUOUS QUERY q ON d");
+    wait::until("the refusal is reported", Duration::from_secs(60), || {
+        let backfills = client.query("d", "SHOW BACKFILLS").to_string();
+        backfills.contains("was renamed").then_some(())
+    });
+    assert_eq!(
+        values(client, "rollup", "SELECT max FROM /.*/"),
+        json!([9, 2])
+    );
+}
+
+#[test]
+fn last_line_wins_whichever_name_it_uses() {
+    let sandbox = Sandbox::new();
+    let node = start(&sandbox);
+    let client = node.client();
+    client.run("ALTER MEASUREMENT m ON d RENAME TO n; ALTER MEASUREMENT n ON d RENAME TO o");
+    let mut random = Random::new(43);
+    let mut expected = BTreeMap::from([(("", 5), 9)]);
+    for round in 0..10 {
+        let mut lines = String::new();
+        for value in round * 100..round * 100 + 40 {
+            let name = ["m", "n", "o"][random.below(3)];
+            let (tags, time) = (["", ",h=a"][random.below(2)], random.below(6));
+            lines.push_str(&format!("{name}{tags} v={value} {time}\n"));
+            expected.insert((tags, time), value);
+        }
+        client.write("d", &lines);
+        let stored = values(client, "d", "SELECT v FROM o GROUP BY *");
+        assert_eq!(stored, json!(Vec::from_iter(expected.values())), "{lines}");
+    }
+}
+
+#[test]
+fn old_name_follows_its_target_to_the_measurement_that_replaces_it() {
+    let sandbox = Sandbox::new();
+    let node = start(&sandbox);
+    node.client().write("d", "x v=1 1");
+    let _results = node.client().query(
+        "d",
+        "ALTER MEASUREMENT m RENAME TO b; DROP MEASUREMENT b; ALTER MEASUREMENT x RENAME TO b",
+    );
+    node.client().write("d", "m v=2 2");
+    node.kill();
+    let node = sandbox.start();
+    node.client().write("d", "m v=3 3");
+    assert_eq!(
+        values(node.client(), "d", "SHOW MEASUREMENTS"),
+        json!(["b"])
+    );
+    assert_eq!(
+        values(node.client(), "d", "SELECT v FROM b"),
+        json!([1, 2, 3])
+    );
+}
+
+#[test]
+fn statements_that_would_remove_nothing_or_block_writes_are_refused() {
+    let sandbox = Sandbox::new();
+    let node = start(&sandbox);
+    let client = node.client();
+    client.run("ALTER MEASUREMENT m ON d RENAME TO n; ALTER DATABASE d RENAME TO e");
+    for (statement, reason) in [
+        ("DELETE FROM m", "renamed to \"n\""),
+        ("DELETE FROM n, m WHERE time < 9", "renamed to \"n\""),
+        ("DROP SERIES FROM m", "renamed to \"n\""),
+        ("DROP RETENTION POLICY autogen ON d", "renamed to \"e\""),
+        ("DROP CONTINUOUS QUERY q ON d", "renamed to \"e\""),
+        ("ALTER MEASUREMENT n RENAME TO \"#x\"", "invalid name"),
+        ("ALTER MEASUREMENT n RENAME TO \"x\\\\\"", "invalid name"),
+        (
+            "ALTER MEASUREMENT n ALTER FIELD v TYPE unsigned",
+            "write.unsigned_integers",
+        ),
+    ] {
+        let error = client.refusal("e", statement);
+        assert!(error.contains(reason), "{error}");
+    }
+    let all = r#"{"start":"1970-01-01T00:00:00Z","stop":"2000-01-01T00:00:00Z","predicate":"_measurement=\"m\""}"#;
+    let deleted = client
+        .send("POST", "/api/v2/delete?bucket=e", &[], all)
+        .unwrap();
+    assert!(deleted.text().contains("was renamed"), "{}", deleted.text());
+    client.run("ALTER MEASUREMENT n ON e RENAME TO \"a b,c\"");
+    client.write("e", "a\\ b\\,c v=1 6");
+    assert_eq!(values(client, "e", "SELECT v FROM /.*/"), json!([9, 1]));
+}
+
+#[test]
+fn overwritten_value_of_another_type_stays_hidden_after_the_catalog_is_lost() {
+    let sandbox = Sandbox::new();
+    let node = start(&sandbox);
+    node.client().write("d", "m v=8 6\nm v=7 7");
+    node.stop();
+    let node = sandbox.start();
+    let _report = node
+        .client()
+        .query("d", "ALTER MEASUREMENT m ALTER FIELD v TYPE integer");
+    node.client().write("d", "m v=1i 5");
+    node.stop();
+    let node = sandbox.start();
+    node.client().write("d", "m v=2i 6");
+    node.kill();
+    process_tests::cluster::wipe(sandbox.path(), &["meta"]);
+    let config = sandbox.write_config().display().to_string();
+    let mut recover = sandbox.command(&["recover", "--from", "files", "--config", &config]);
+    assert!(recover.output().unwrap().status.success());
+    let node = sandbox.start();
+    for _before_and_after_compaction in 0..2 {
+        assert_eq!(
+            values(node.client(), "d", "SELECT v FROM m"),
+            json!([1, 2, 7])
+        );
+        assert_eq!(
+            values(node.client(), "d", "SELECT sum(v) FROM m"),
+            json!([10])
+        );
+        let mut compact = sandbox.command(&["compact", "--wait", "--url", node.url()]);
+        assert!(compact.output().unwrap().status.success());
+    }
+}
+
+#[test]
+fn restarted_node_learns_of_a_rename_before_it_accepts_writes() {
+    let mut cluster = Cluster::new(3);
+    // An election must end well within the time that a restarted node waits for the schema.
+    cluster.set("cluster", "raft_heartbeat_interval_ms", "100");
+    cluster.set("cluster", "raft_election_timeout_ms", "500");
+    let mut cluster = cluster.started();
+    cluster.create_database("d");
+    cluster.client(0).write("d", "m v=1 1");
+    cluster.wait_alike("d", "SELECT v FROM m", |result| {
+        result.to_string().contains("values")
+    });
+    cluster.nodes[2].kill();
+    // Until there is a leader again, a change may be made although its answer is an error.
+    cluster.change(0, "", "CREATE DATABASE d");
+    cluster
+        .client(0)
+        .run("ALTER MEASUREMENT m ON d RENAME TO n");
+    // Without a leader, the node is ready for writes before it can learn of the rename.
+    let leader = cluster.leader();
+    cluster.nodes[leader].kill();
+    cluster.nodes[2].start();
+    cluster.client(2).write("d", "n v=2 2");
+    // A point in the wrong measurement shows only once the node has applied the rename.
+    cluster.change(2, "", "CREATE DATABASE later");
+    assert_eq!(
+        values(cluster.client(2), "d", "SELECT v FROM n WHERE time = 2"),
+        json!([2])
+    );
+    assert_eq!(
+        values(cluster.client(2), "d", "SHOW MEASUREMENTS"),
+        json!(["n"])
+    );
+}

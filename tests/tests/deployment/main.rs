@@ -1,0 +1,7 @@
+//! The packages and container images, as users install them. These tests need root.
+
+// Clippy allows `unwrap` in tests, but not in their helpers.
+#![allow(clippy::unwrap_used)]
+
+mod compose;
+mod packaging;

@@ -1,0 +1,322 @@
+//! Tests the distributed packages: the Debian packages, installed on separate machines according to the manual, and the
+//! tarball.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use process_tests::manual::{Bare, Block, READY, page};
+use process_tests::{Machines, dist, tools};
+
+fn script(name: &str) -> Command {
+    Command::new(process_tests::beside(&format!("../scripts/{name}")))
+}
+
+/// The directory `dist/`, which nobody else changes while the guard is held.
+fn prepared() -> (PathBuf, MutexGuard<'static, ()>) {
+    static DIST: Mutex<()> = Mutex::new(());
+    let guard = DIST.lock().unwrap_or_else(PoisonError::into_inner);
+    (dist::make(), guard)
+}
+
+/// The packages in a directory.
+fn packages(place: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(place).unwrap();
+    let files = entries.map(|entry| entry.unwrap().path());
+    files
+        .filter(|path| path.extension().is_some_and(|ending| ending == "deb"))
+        .collect()
+}
+
+#[test]
+fn the_tarball_is_the_same_each_time_and_runs_where_it_is_unpacked() {
+    let (place, _guard) = prepared();
+    let pack = || {
+        let told = tools::run(script("tarball").env("LEVEL", "1"));
+        let file = place.parent().unwrap().join(told.trim());
+        let sum = tools::run(Command::new("sha256sum").arg(&file));
+        (file, sum)
+    };
+    let (file, sum) = pack();
+    assert_eq!(pack().1, sum);
+    let home = tempfile::tempdir().unwrap();
+    let unpack = ["--strip-components=1", "--directory"];
+    let mut tar = Command::new("tar");
+    tools::run(tar.args(unpack).arg(home.path()).arg("-xf").arg(&file));
+    let mut unpacked = Command::new(home.path().join("hyperbytedb"));
+    let told = tools::run(unpacked.arg("version"));
+    assert_eq!(
+        told,
+        std::fs::read_to_string(place.join("VERSION")).unwrap()
+    );
+
+    // Follows the manual on an otherwise empty system.
+    let Some(bare) = Bare::new("the tarball") else {
+        return;
+    };
+    std::fs::copy(&file, bare.path().join(file.file_name().unwrap())).unwrap();
+    let blocks = page("docs/install.md");
+    let block = blocks.iter().find(|block| block.is("sh tarball")).unwrap();
+    let told = bare.run(&format!(
+        "( {} ) >node.log 2>&1 &\n{READY}\nls -d hyperbytedb-*/data/wal",
+        block.text
+    ));
+    assert_eq!(told.lines().count(), 1, "{told}");
+}
+
+/// Runs a shell command in the Debian installation and returns its output.
+fn within(root: &Path, command: &str) -> String {
+    let root = root.display();
+    let script = format!("mount -t proc proc {root}/proc && exec chroot {root} sh -ec '{command}'");
+    tools::run(Command::new("unshare").args(["--mount", "bash", "-c", &script]))
+}
+
+/// Creates a signed repository with the packages.
+fn publish() {
+    let keys = tempfile::tempdir().unwrap();
+    let generate = ["--batch", "--passphrase", "", "--quick-generate-key"];
+    let mut gpg = Command::new("gpg");
+    gpg.env("GNUPGHOME", keys.path()).args(generate);
+    tools::run(gpg.args(["packages@localhost", "ed25519", "sign", "never"]));
+    let signed = [("REPOSITORY_KEY", "packages@localhost")];
+    tools::run(
+        script("repository")
+            .envs(signed)
+            .env("GNUPGHOME", keys.path()),
+    );
+}
+
+/// `docs/install.md`: installs the packages from a web server.
+fn install_from_repository(place: &Path, root: &Path) {
+    publish();
+    let machine = Machines::boot(root, 1);
+    let serve = format!(
+        "cd {}; python3 -m http.server 80 >/dev/null 2>&1 &",
+        place.join("repository").display()
+    );
+    let _serving = machine.run_beside(&serve);
+    let _named = machine.run(
+        1,
+        "echo 10.0.0.254 packages.example >>/etc/hosts; mkdir -p /etc/apt/keyrings; \
+         curl --silent --retry 50 --retry-connrefused --retry-delay 0 http://packages.example >/dev/null",
+    );
+    let blocks = page("docs/install.md");
+    let block = blocks.iter().find(|block| block.is("sh repository"));
+    let _installed = machine.run(1, &block.unwrap().text);
+    // The engine library is installed as a recommended package.
+    let _found = machine.run(1, "hyperbytedb version; ls /usr/lib/hyperbytedb/libchdb.so");
+}
+
+/// A small Debian installation in which apt asks no questions.
+fn debian(root: &Path) {
+    tools::run(script("docker").arg("root").arg(root));
+    std::fs::remove_file(root.join("etc/apt/sources.list")).unwrap();
+    std::fs::write(
+        root.join("etc/apt/apt.conf.d/test"),
+        "APT::Get::Assume-Yes \"true\";\n",
+    )
+    .unwrap();
+    std::fs::create_dir_all(root.join("var/cache/apt/archives/partial")).unwrap();
+}
+
+/// Copies packages to root's home directory, with an older version of the database for now.
+fn bring(made: &[PathBuf], root: &Path) {
+    let to = root.join("root");
+    std::fs::create_dir_all(to.join("new")).unwrap();
+    for package in made {
+        let name = package.file_name().unwrap();
+        let is_database = name.to_string_lossy().starts_with("hyperbytedb_");
+        let new = if is_database { "new" } else { "" };
+        std::fs::copy(package, to.join(new).join(name)).unwrap();
+    }
+    let older = "cd root; dpkg-deb --raw-extract new/*.deb x; \
+                 sed -i \"s/^Version: .*/Version: 0.0.1/\" x/DEBIAN/control; \
+                 dpkg-deb -Znone --build x hyperbytedb_0.0.1.deb; rm -r x";
+    within(root, older);
+}
+
+/// `docs/install.md`: from the installation to the removal.
+fn install(root: &Path) {
+    let blocks = page("docs/install.md");
+    let blocks: Vec<&Block> = blocks
+        .iter()
+        .filter(|block| block.is("sh on") || block.is("text output"))
+        .collect();
+    let [new, answer, upgrade, back, remove] = blocks[..] else {
+        panic!("{blocks:#?}");
+    };
+    let machine = Machines::boot(root, 1);
+    machine.follow([new, answer]);
+    let version = |wanted: &str| {
+        let told = machine.run(1, "dpkg-query --show --showformat='${Version}' hyperbytedb");
+        assert_eq!(told == "0.0.1", wanted == "old", "{told}");
+        assert!(machine.run(1, "hyperbytedb health").contains("pass"));
+    };
+    version("old");
+    let _nothing = machine.run(
+        1,
+        "echo '# mine' >>/etc/hyperbytedb/node.toml; mkdir old; mv hyperbytedb_*.deb old; mv new/* .",
+    );
+    machine.follow([upgrade]);
+    version("new");
+    let configured = machine.run(1, "tail -n 1 /etc/hyperbytedb/node.toml");
+    assert_eq!(configured, "# mine\n");
+    machine.follow([back]);
+    version("old");
+    // Small machines can do without the library. When a program is removed, its service stops and its data stays.
+    let _told = machine.run(
+        1,
+        "apt-get remove hyperbytedb-libchdb; hyperbytedb version; apt-get remove hyperbytedb; \
+         ! curl --silent localhost:8086/ping; test -d /var/lib/hyperbytedb/files",
+    );
+    machine.follow([remove]);
+    let _nothing = machine.run(
+        1,
+        "! ls /var/lib/hyperbytedb /etc/hyperbytedb /usr/bin/hyperbytedb",
+    );
+}
+
+/// `docs/install.md`: sets up a service from the tarball.
+fn install_by_hand(place: &Path, root: &Path) {
+    let unpacked = root.join("root/unpacked");
+    std::fs::create_dir(&unpacked).unwrap();
+    for program in ["hyperbytedb", "hyperbytedb-replicator"] {
+        std::fs::copy(place.join(program), unpacked.join(program)).unwrap();
+    }
+    let units = process_tests::beside("../deploy/systemd");
+    let mut copy = Command::new("cp");
+    tools::run(copy.arg("-r").arg(units).arg(&unpacked));
+    let machine = Machines::boot(root, 1);
+    let blocks = page("docs/install.md");
+    let block = blocks.iter().find(|block| block.is("sh service"));
+    let commands = format!("cd unpacked; {}\nhyperbytedb health", block.unwrap().text);
+    assert!(machine.run(1, &commands).contains("ready for queries"));
+    std::fs::remove_dir_all(unpacked).unwrap();
+}
+
+/// `docs/clustering.md`, including the load balancer in front of the nodes.
+fn cluster(root: &Path) {
+    let machines = Machines::boot(root, 4);
+    let blocks = page("docs/clustering.md");
+    let proxy = blocks.iter().position(|block| block.is("haproxy")).unwrap();
+    machines.follow(&blocks[..proxy]);
+    let place = tempfile::tempdir().unwrap();
+    let file = place.path().join("haproxy.cfg");
+    std::fs::write(&file, &blocks[proxy].text).unwrap();
+    let _killed = machines.run(2, "systemctl kill --signal=KILL hyperbytedb");
+    // It is stopped together with the machines.
+    let script = format!(
+        "export no_proxy=*; PATH=$PATH:/usr/sbin; haproxy -D -f {}; url=http://127.0.0.1:8086; \
+         for time in 1 2 3 4 5 6; do \
+         curl --silent --show-error --fail \"$url/write?db=demo\" --data-binary \"m v=1 $time\"; \
+         curl --silent --show-error --fail \"$url/query?db=demo\" --data-urlencode 'q=SHOW DATABASES'; done",
+        file.display()
+    );
+    let output = machines.run_beside(&script);
+    assert_eq!(output.matches("[\"demo\"]").count(), 6, "{output}");
+    let backup = "install -d -o hyperbytedb /var/backups/hyperbytedb; \
+                  sudo -u hyperbytedb hyperbytedb backup --to /var/backups/hyperbytedb";
+    let _taken = machines.run(1, backup);
+    machines.follow(&blocks[proxy..]);
+    // Founds a new cluster from the data of one node.
+    let change = "until hyperbytedb query 'CREATE DATABASE anew'; do sleep 0.1; done; \
+                  hyperbytedb cluster status --wait-equal 60";
+    let told = machines.run(1, change);
+    assert!(told.contains("10.0.0.3:8086: equal"), "{told}");
+}
+
+/// The pages about services, on machines booted by systemd.
+#[test]
+fn packages_and_services_do_what_the_manual_says() {
+    if !tools::is_root() {
+        return tools::skip("the packages", "only root installs them");
+    }
+    for (program, package) in [
+        ("debootstrap", "debootstrap"),
+        ("systemd-nspawn", "systemd-container"),
+        ("haproxy", "haproxy"),
+    ] {
+        if let Err(reason) = tools::program(program, package) {
+            return tools::cannot_run("the packages", &reason);
+        }
+    }
+    let (place, _guard) = prepared();
+    // Left over from an earlier version.
+    for old in packages(&place) {
+        std::fs::remove_file(old).unwrap();
+    }
+    tools::run(&mut script("package"));
+    let made = packages(&place);
+    assert_eq!(made.len(), 3, "{made:?}");
+    let home = tempfile::tempdir().unwrap();
+    let root = home.path();
+    debian(root);
+    install_by_hand(&place, root);
+    bring(&made, root);
+    install(root);
+
+    install_from_repository(&place, root);
+    let all = "cd root; rm hyperbytedb_*; mv new/* .; \
+               apt-get install --no-install-recommends ./hyperbytedb_*.deb ./hyperbytedb-replicator_*.deb";
+    within(root, all);
+    let told = within(
+        root,
+        "hyperbytedb version; hyperbytedb-replicator --version; \
+         hyperbytedb config check --config /etc/hyperbytedb/node.toml",
+    );
+    assert_eq!(told.lines().count(), 3, "{told}");
+    for name in ["docs/security.md", "docs/backup.md"] {
+        let machine = Machines::boot(root, 1);
+        let begin = "systemctl enable --now hyperbytedb; hyperbytedb query 'CREATE DATABASE home'; \
+                     echo 'weather,city=Oslo temperature=3.5' | hyperbytedb write --db home";
+        let _begun = machine.run(1, begin);
+        machine.follow(&page(name));
+    }
+    cluster(root);
+}
+
+#[test]
+fn systemd_understands_the_units() {
+    let analyze = match tools::program("systemd-analyze", "systemd") {
+        Ok(program) => program,
+        Err(reason) => return tools::cannot_run("units", &reason),
+    };
+    let home = tempfile::tempdir().unwrap();
+    for name in ["hyperbytedb.service", "hyperbytedb-replicator.service"] {
+        let unit = process_tests::beside(&format!("../deploy/systemd/{name}"));
+        let text = std::fs::read_to_string(unit).unwrap();
+        // The programs are not installed here.
+        let text = text.replace("ExecStart=/usr/bin/hyperbytedb", "ExecStart=/bin/true ");
+        let place = home.path().join(name);
+        std::fs::write(&place, text).unwrap();
+        let told = tools::run(Command::new(&analyze).arg("verify").arg(&place));
+        assert!(!told.contains(name), "{told}");
+    }
+}
+
+#[test]
+fn docker_build_context_has_the_sources_and_no_local_files() {
+    if !tools::is_root() {
+        return tools::skip("the build context", "only root starts a Docker engine");
+    }
+    tools::run(&mut script("check-docker-context"));
+}
+
+/// Workflows run elsewhere, but the targets that they call must exist.
+#[test]
+fn workflows_call_what_the_makefile_has() {
+    let root = process_tests::beside("..");
+    let makefile = std::fs::read_to_string(root.join("Makefile")).unwrap();
+    let mut called = 0;
+    for entry in std::fs::read_dir(root.join(".github/workflows")).unwrap() {
+        let text = std::fs::read_to_string(entry.unwrap().path()).unwrap();
+        for command in text.lines().filter_map(|line| line.split_once("make ")) {
+            let words = command.1.split_whitespace();
+            for target in words.take_while(|word| word.chars().all(|c| c.is_ascii_lowercase())) {
+                assert!(makefile.contains(&format!("\n{target}:")), "make {target}");
+                called += 1;
+            }
+        }
+    }
+    assert!(called > 5, "{called}");
+}

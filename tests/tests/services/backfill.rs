@@ -1,0 +1,387 @@
+//! Backfills of continuous queries: compared with the runs of a real InfluxDB, across a kill -9, in a cluster, and when
+//! something changes under them.
+
+mod changes;
+
+use std::time::Duration;
+
+use process_tests::answers::{nearly_equal, same};
+use process_tests::client::encode;
+use process_tests::{Client, Cluster, InfluxDb, Sandbox, wait};
+use serde_json::Value;
+
+/// The time limit for a backfill of a test.
+const LIMIT: Duration = Duration::from_secs(120);
+
+const SECOND: i64 = 1_000_000_000;
+const MINUTE: i64 = 60 * SECOND;
+const HOUR: i64 = 60 * MINUTE;
+const DAY: i64 = 24 * HOUR;
+/// 2024-01-15T00:00:00Z
+const START: i64 = 1_705_276_800 * SECOND;
+
+fn sandbox() -> Sandbox {
+    Sandbox::new().with("continuous_queries", "run_interval", "\"100ms\"")
+}
+
+/// The state of a backfill by the names of its columns.
+fn told(client: &Client, query: &str) -> Value {
+    let answer = client.query("", "SHOW BACKFILLS");
+    let series = answer["results"][0]["series"].as_array().cloned();
+    for table in series.into_iter().flatten() {
+        let columns = table["columns"].as_array().cloned().unwrap_or_default();
+        for row in table["values"].as_array().into_iter().flatten() {
+            if row[0] == query {
+                let cells = columns.iter().enumerate();
+                let cells = cells.map(|(at, name)| {
+                    let name = name.as_str().unwrap_or_default().to_string();
+                    (name, row[at].clone())
+                });
+                return Value::Object(cells.collect());
+            }
+        }
+    }
+    Value::Null
+}
+
+fn wait_for(client: &Client, query: &str, state: &str) -> Value {
+    let mut last = Value::Null;
+    let found = wait::within(LIMIT, || {
+        last = told(client, query);
+        (last["state"] == state).then(|| last.clone())
+    });
+    found.unwrap_or_else(|| panic!("{query} is not {state}: {last}"))
+}
+
+/// Points of three hosts every ten minutes for two days, a gap of 400 days, and one more day. Only host a has the field
+/// w, and host b lacks every fourth hour.
+fn points() -> String {
+    let mut lines = Vec::new();
+    for step in (0..288).chain(57_888..58_032) {
+        let time = START + step * 10 * MINUTE;
+        for (host, factor) in [("a", 3), ("b", 5), ("c", 7)] {
+            if host == "b" && step / 6 % 4 == 0 {
+                continue;
+            }
+            let value = (step * factor) % 41;
+            let more = if host == "a" { ",w=2" } else { "" };
+            lines.push(format!("cpu,host={host} v={value}{more} {time}"));
+            lines.push(format!("mem,host={host} free={value}i {time}"));
+        }
+    }
+    lines.join("\n")
+}
+
+/// A continuous query, and the runs that InfluxDB would have made: their distance, the length of their time range, and
+/// the offset of their borders from midnight UTC.
+struct Case {
+    resample: &'static str,
+    select: &'static str,
+    runs: (i64, i64, i64),
+}
+
+const fn case(resample: &'static str, select: &'static str, runs: (i64, i64, i64)) -> Case {
+    Case {
+        resample,
+        select,
+        runs,
+    }
+}
+
+const CASES: &[Case] = &[
+    case(
+        "",
+        "SELECT mean(v) INTO db.autogen.basic FROM db.autogen.cpu GROUP BY time(1h)",
+        (HOUR, HOUR, 0),
+    ),
+    case(
+        "",
+        "SELECT count(v) INTO db.autogen.by_host FROM db.autogen.cpu GROUP BY time(1h), host",
+        (HOUR, HOUR, 0),
+    ),
+    case(
+        "",
+        "SELECT sum(v) INTO db.autogen.shifted FROM db.autogen.cpu GROUP BY time(4h, 30m), host",
+        (4 * HOUR, 4 * HOUR, 30 * MINUTE),
+    ),
+    case(
+        "",
+        "SELECT max(v) INTO db.autogen.new_york FROM db.autogen.cpu GROUP BY time(1d) tz('America/New_York')",
+        (DAY, DAY, 5 * HOUR),
+    ),
+    case(
+        "",
+        "SELECT count(v), max(w) INTO db.autogen.filled FROM db.autogen.cpu GROUP BY time(1h), host fill(0)",
+        (HOUR, HOUR, 0),
+    ),
+    case(
+        "RESAMPLE FOR 3h",
+        "SELECT derivative(mean(v), 1h) INTO db.autogen.derived FROM db.autogen.cpu GROUP BY time(1h), host",
+        (HOUR, 3 * HOUR, 0),
+    ),
+    case(
+        "RESAMPLE EVERY 4h",
+        "SELECT count(v) INTO db.autogen.seldom FROM db.autogen.cpu GROUP BY time(1h), host",
+        (4 * HOUR, 4 * HOUR, 0),
+    ),
+    case(
+        "RESAMPLE EVERY 10m",
+        "SELECT mean(*) INTO db.two.:MEASUREMENT FROM db.autogen./^(cpu|mem)$/ GROUP BY time(2h), *",
+        (2 * HOUR, 2 * HOUR, 0),
+    ),
+    case(
+        "",
+        "SELECT first(v) INTO other.autogen.first FROM db.autogen.cpu GROUP BY time(3h)",
+        (3 * HOUR, 3 * HOUR, 0),
+    ),
+    case(
+        "",
+        "SELECT max(m) INTO db.autogen.subquery FROM (SELECT mean(v) AS m FROM db.autogen.cpu GROUP BY time(30m), host) GROUP BY time(2h)",
+        (2 * HOUR, 2 * HOUR, 0),
+    ),
+];
+
+/// All computed points, by series.
+fn targets(client: &Client) -> Value {
+    let statement = "SELECT * FROM db.autogen./^[^cm]/, db.two./.*/, other.autogen./.*/ GROUP BY *";
+    let mut series = client.query("db", statement)["results"][0]["series"].take();
+    if let Some(series) = series.as_array_mut() {
+        series.sort_by_key(|one| format!("{} {} {}", one["name"], one["tags"], one["columns"]));
+    }
+    series
+}
+
+/// InfluxDB executes the statement of every run that has points.
+fn run_all(client: &Client, case: &Case) {
+    let (every, length, offset) = case.runs;
+    let (select, clauses) = case.select.rsplit_once(" GROUP BY ").expect("GROUP BY");
+    let mut statements = Vec::new();
+    for (from, to) in [
+        (START, START + 2 * DAY),
+        (START + 402 * DAY, START + 403 * DAY),
+    ] {
+        let mut due = from - DAY + offset;
+        while due < to + length {
+            due += every;
+            let times = format!("time >= {} AND time < {due}", due - length);
+            statements.push(format!("{select} WHERE {times} GROUP BY {clauses}"));
+        }
+    }
+    for statements in statements.chunks(20) {
+        client.run(&statements.join("; "));
+    }
+}
+
+#[test]
+fn a_backfill_writes_what_the_runs_of_influxdb_would_have() {
+    let influxdb = InfluxDb::start().expect("InfluxDB");
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let points = points();
+    for client in [influxdb.client(), node.client()] {
+        client.run("CREATE DATABASE db; CREATE DATABASE other");
+        client.run("CREATE RETENTION POLICY two ON db DURATION INF REPLICATION 1");
+        client.write("db", &points);
+    }
+    let client = node.client();
+    for (number, case) in CASES.iter().enumerate() {
+        run_all(influxdb.client(), case);
+        client.run(&format!(
+            "CREATE CONTINUOUS QUERY q{number} ON db {} BACKFILL BEGIN {} END",
+            case.resample, case.select
+        ));
+    }
+    for number in 0..CASES.len() {
+        let told = wait_for(client, &format!("q{number}"), "finished");
+        assert_eq!(
+            (&told["percent"], &told["error"]),
+            (&100.into(), &Value::Null)
+        );
+    }
+    let (theirs, ours) = (targets(influxdb.client()), targets(client));
+    let differing = |one: &Value| {
+        let mut ours = ours.as_array().into_iter().flatten();
+        let ours = ours.find(|other| other["name"] == one["name"] && other["tags"] == one["tags"]);
+        !ours.is_some_and(|other| same(one, other, nearly_equal))
+    };
+    let differing = theirs
+        .as_array()
+        .into_iter()
+        .flatten()
+        .find(|one| differing(one));
+    assert_eq!(differing, None, "{ours}");
+    assert_eq!(
+        theirs.as_array().map(Vec::len),
+        ours.as_array().map(Vec::len)
+    );
+
+    client.run("BACKFILL CONTINUOUS QUERY q4 ON db");
+    wait_for(client, "q4", "finished");
+    assert_eq!(targets(client), ours, "a repetition changes nothing");
+}
+
+/// One point a minute.
+fn minutes(count: i64) -> String {
+    let lines = (0..count).map(|at| format!("m v={},w=1 {}", at % 97, START + at * MINUTE));
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+/// Filled with numbers, each minute is computed by itself, which takes a while.
+const MINUTELY: &str = "CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN SELECT max(v) AS v, sum(w) AS w INTO d.autogen.o FROM d.autogen.m GROUP BY time(1m) fill(7) END";
+
+/// Waits until a part is computed.
+fn wait_for_a_part(client: &Client) -> String {
+    wait::until("it has begun", LIMIT, || {
+        let told = told(client, "q");
+        assert_ne!(told["state"], "finished", "too early for the test");
+        let computed = told["computed_until"].as_str()?.to_string();
+        (told["from"].as_str()? < computed.as_str()).then_some(computed)
+    })
+}
+
+#[test]
+fn months_and_years_are_computed_whole() {
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    let lines = (0..2_200).map(|step| format!("m v={step} {}", START + step * 5 * HOUR));
+    client.write("d", &lines.collect::<Vec<_>>().join("\n"));
+    for (name, interval) in [("month", "1mo"), ("quarter", "3mo"), ("year", "1y")] {
+        let clauses = format!("GROUP BY time({interval}) fill(none) tz('Europe/Rome')");
+        client.run(&format!(
+            "CREATE CONTINUOUS QUERY {name} ON d RESAMPLE EVERY 1d BACKFILL BEGIN SELECT sum(v) AS v INTO d.autogen.{name} FROM d.autogen.m {clauses} END"
+        ));
+        wait_for(client, name, "finished");
+        let raw = client.rows("d", &format!("SELECT sum(v) AS v FROM m {clauses}"));
+        assert_eq!(client.rows("d", &format!("SELECT v FROM {name}")), raw);
+        assert!(raw.len() >= 2, "{raw:?}");
+    }
+}
+
+#[test]
+fn a_backfill_goes_on_after_a_kill() {
+    let count = 20_000;
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", &minutes(count));
+    node.client().run(MINUTELY);
+    let computed = wait_for_a_part(node.client());
+    node.kill();
+    let node = sandbox.start();
+    let client = node.client();
+    let told = told(client, "q");
+    let later = told["computed_until"].as_str().unwrap_or_default();
+    assert!(later >= computed.as_str(), "{told} begins anew");
+    wait_for(client, "q", "finished");
+    let raw = client.rows("d", "SELECT v, w FROM m");
+    assert_eq!(raw.len() as i64, count);
+    assert_eq!(client.rows("d", "SELECT v, w FROM o"), raw);
+}
+
+#[test]
+fn another_node_goes_on_with_a_backfill() {
+    let count = 20_000;
+    let mut cluster = Cluster::new(3);
+    cluster.set("continuous_queries", "run_interval", "\"100ms\"");
+    let mut cluster = cluster.started();
+    cluster.create_database("d");
+    cluster.client(1).write("d", &minutes(count));
+    let values = |answer: &Value| answer["results"][0]["series"][0]["values"].clone();
+    let is_complete =
+        |answer: &Value| values(answer).as_array().map(Vec::len) == Some(count as usize);
+    cluster.wait_alike("d", "SELECT v, w FROM m", is_complete);
+    cluster.client(2).run(MINUTELY);
+    let first = cluster.leader();
+    let computed = wait_for_a_part(cluster.client(first));
+    cluster.nodes[first].kill();
+    let other = (first + 1) % 3;
+    let told = wait_for(cluster.client(other), "q", "finished");
+    let points = told["points_written"].as_i64();
+    assert!(points >= Some(count), "{told} after {computed}");
+    cluster.nodes[first].start();
+    let raw = Value::from(cluster.client(other).rows("d", "SELECT v, w FROM m"));
+    cluster.wait_alike("d", "SELECT v, w FROM o", |answer| values(answer) == raw);
+}
+
+#[test]
+fn a_query_waits_for_what_it_reads() {
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    client.write("d", &minutes(20_000));
+    client.run(MINUTELY);
+    client.run("CREATE CONTINUOUS QUERY days ON d BACKFILL BEGIN SELECT sum(w) AS w INTO d.autogen.days FROM d.autogen.o GROUP BY time(1d) END");
+    wait_for_a_part(client);
+    assert_eq!(told(client, "days")["state"], "waiting");
+    wait_for(client, "days", "finished");
+    assert_eq!(told(client, "q")["state"], "finished");
+    assert_eq!(client.rows("d", "SELECT sum(w) FROM days")[0][1], 20_000);
+}
+
+#[test]
+fn what_the_target_would_not_keep_is_left_out() {
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d; CREATE RETENTION POLICY short ON d DURATION 2d REPLICATION 1");
+    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
+    let now = now.expect("a time after 1970").as_secs() as i64 * SECOND;
+    let lines = (0..240).map(|hours| format!("m v=1 {}", now - hours * HOUR));
+    client.write("d", &lines.collect::<Vec<_>>().join("\n"));
+    client.run("CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN SELECT count(v) INTO d.short.o FROM d.autogen.m GROUP BY time(1h) END");
+    let told = wait_for(client, "q", "finished");
+    assert_eq!(told["error"], Value::Null);
+    let rows = client.rows("d", "SELECT count FROM d.short.o");
+    assert!((46..=49).contains(&rows.len()), "{rows:?}");
+}
+
+#[test]
+fn a_backfill_can_be_cancelled_and_ends_with_its_query() {
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    client.write("d", &minutes(20_000));
+    client.run(MINUTELY);
+    wait_for_a_part(client);
+    let error = |statement: &str| {
+        let answer = client.try_query("d", statement).expect("a reply").json();
+        let error = answer["results"][0]["error"].as_str();
+        error.unwrap_or_default().to_string()
+    };
+    let again = error("BACKFILL CONTINUOUS QUERY q ON d");
+    assert!(again.contains("KILL BACKFILL cancels it"), "{again}");
+    client.run("KILL BACKFILL q ON d");
+    assert_eq!(told(client, "q")["state"], "cancelled");
+    let not_running = error("KILL BACKFILL q ON d");
+    assert!(not_running.contains("no backfill"), "{not_running}");
+    // The same statement again does not compute the past again.
+    client.run(MINUTELY);
+    assert_eq!(told(client, "q")["state"], "cancelled");
+
+    client.run(&format!(
+        "BACKFILL CONTINUOUS QUERY q ON d WHERE time >= {} AND time < {}",
+        START + 19_000 * MINUTE + 1,
+        START + 19_010 * MINUTE + 1
+    ));
+    let part = wait_for(client, "q", "finished");
+    assert_eq!(
+        (&part["points_written"], &part["percent"]),
+        (&11.into(), &100.into())
+    );
+
+    client.run("BACKFILL CONTINUOUS QUERY q ON d");
+    wait_for_a_part(client);
+    client.run("DROP CONTINUOUS QUERY q ON d");
+    assert_eq!(told(client, "q"), Value::Null);
+    // Both workers go on.
+    client.run("CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN SELECT count(v) INTO d.autogen.n FROM d.autogen.m GROUP BY time(1d) END");
+    wait_for(client, "q", "finished");
+    let days = client.rows("d", "SELECT sum(count) FROM n");
+    assert_eq!(days[0][1], 20_000);
+    client.run("BACKFILL CONTINUOUS QUERY q ON d; DROP DATABASE d");
+    assert_eq!(told(client, "q"), Value::Null);
+}

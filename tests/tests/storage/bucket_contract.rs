@@ -1,0 +1,183 @@
+//! The requirements for S3 services, tested with several of them.
+
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+use std::time::Duration;
+
+use bucket::{Bucket, BucketSettings};
+use process_tests::BucketService;
+
+/// More objects than fit on one page of a listing.
+const MANY: usize = 1_100;
+
+fn settings(service: &BucketService) -> BucketSettings {
+    BucketSettings {
+        bucket: "files".into(),
+        prefix: "a b/".into(),
+        endpoint: service.url().into(),
+        access_key_id: "key".into(),
+        secret_access_key: "secret".into(),
+        timeout: Duration::from_secs(30),
+        ..BucketSettings::default()
+    }
+}
+
+fn run<T>(work: impl Future<Output = T>) -> T {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    runtime.enable_all().build().unwrap().block_on(work)
+}
+
+#[test]
+fn objects_are_whole_and_found_by_their_beginning() {
+    for service in BucketService::all() {
+        run(async {
+            let bucket = Bucket::open(&settings(&service)).await.unwrap();
+            let odd = "data/x%2Fy/°C (1).parquet";
+            bucket.put(odd, b"0123456789".to_vec()).await.unwrap();
+            assert_eq!(bucket.get(odd).await.unwrap().unwrap(), b"0123456789");
+            assert_eq!(bucket.get_range(odd, 3, 4).await.unwrap(), b"3456");
+            // A range beyond the end must fail, never return fewer bytes.
+            assert!(bucket.get_range(odd, 8, 4).await.is_err());
+            assert_eq!(bucket.get("data/none").await.unwrap(), None);
+
+            bucket.put(odd, b"anew".to_vec()).await.unwrap();
+            let listed = bucket.list("data/").await.unwrap();
+            assert_eq!(listed.len(), 1);
+            assert_eq!((listed[0].key.as_str(), listed[0].bytes), (odd, 4));
+            assert!(bucket.list("other/").await.unwrap().is_empty());
+
+            bucket.delete(odd).await.unwrap();
+            // Deleting a missing object succeeds, because the response to an earlier attempt may have been lost.
+            bucket.delete(odd).await.unwrap();
+            assert_eq!(bucket.get(odd).await.unwrap(), None);
+        });
+    }
+}
+
+#[test]
+fn large_files_and_long_listings_come_in_parts() {
+    for service in BucketService::all() {
+        run(async {
+            let bucket = Bucket::open(&settings(&service)).await.unwrap();
+            let directory = tempfile::tempdir().unwrap();
+            let path = directory.path().join("large");
+            let content: Vec<u8> = (0..5_000_000_u32).flat_map(u32::to_le_bytes).collect();
+            std::fs::write(&path, &content).unwrap();
+            let bytes = content.len() as u64;
+            bucket.put_file("large", &path, bytes).await.unwrap();
+            let read = bucket.get("large").await.unwrap().unwrap();
+            assert!(read == content, "{} of {bytes} bytes", read.len());
+
+            for number in 0..MANY {
+                let key = format!("many/{number}");
+                bucket.put(&key, Vec::new()).await.unwrap();
+            }
+            assert_eq!(bucket.list("many/").await.unwrap().len(), MANY);
+        });
+    }
+}
+
+/// On a bad connection, transfers fail more often than a large file can be sent in one go.
+#[test]
+fn parts_that_have_arrived_are_not_sent_again() {
+    let Some(service) = BucketService::moto() else {
+        return;
+    };
+    run(async {
+        let encrypted = BucketSettings {
+            has_checksums: true,
+            encryption: "AES256".into(),
+            ..settings(&service)
+        };
+        let bucket = Bucket::open(&encrypted).await.unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("large");
+        let content: Vec<u8> = (0..5_000_000_u32).flat_map(u32::to_le_bytes).collect();
+        // The file is too short: the first two parts arrive, and then the upload fails.
+        std::fs::write(&path, &content[..16 << 20]).unwrap();
+        let bytes = content.len() as u64;
+        for key in ["kept", "given up"] {
+            assert!(bucket.put_file(key, &path, bytes).await.is_err());
+        }
+        // Only the missing parts are read.
+        let mut rest = vec![0; 16 << 20];
+        rest.extend_from_slice(&content[16 << 20..]);
+        std::fs::write(&path, &rest).unwrap();
+        bucket
+            .give_up_others("", &|key| key == "kept")
+            .await
+            .unwrap();
+        bucket.put_file("kept", &path, bytes).await.unwrap();
+        assert!(bucket.get("kept").await.unwrap().unwrap() == content);
+        bucket.put_file("given up", &path, bytes).await.unwrap();
+        assert!(bucket.get("given up").await.unwrap().unwrap() == rest);
+        assert!(!bucket.keeps_versions().await.unwrap());
+    });
+}
+
+#[test]
+fn whoever_must_change_something_is_told() {
+    for service in BucketService::all() {
+        run(async {
+            let elsewhere = BucketSettings {
+                bucket: "others".into(),
+                ..settings(&service)
+            };
+            let bucket = Bucket::open(&elsewhere).await.unwrap();
+            let refused = bucket.list("").await.unwrap_err();
+            assert!(refused.is_final(), "{refused}");
+        });
+    }
+    // moto accepts any signature.
+    if let Some(service) = BucketService::s3s() {
+        run(async {
+            let stranger = BucketSettings {
+                secret_access_key: "wrong".into(),
+                ..settings(&service)
+            };
+            let bucket = Bucket::open(&stranger).await.unwrap();
+            let refused = bucket.put("x", Vec::new()).await.unwrap_err();
+            assert!(refused.is_final(), "{refused}");
+        });
+    }
+}
+
+/// Answers a single request like services that deviate from Amazon's.
+fn odd_service(status: &'static str, body: &'static str) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        let (mut client, _) = listener.accept().unwrap();
+        let mut head = BufReader::new(client.try_clone().unwrap()).lines();
+        while !head.next().unwrap().unwrap().is_empty() {}
+        let length = body.len();
+        let head = format!("HTTP/1.1 {status}\r\nContent-Length: {length}\r\nConnection: close");
+        write!(client, "{head}\r\n\r\n{body}").unwrap();
+    });
+    url
+}
+
+#[test]
+fn services_that_say_it_in_other_words_are_understood() {
+    let open = |url: String| async move {
+        let settings = BucketSettings {
+            bucket: "files".into(),
+            endpoint: url,
+            access_key_id: "key".into(),
+            secret_access_key: "secret".into(),
+            timeout: Duration::from_secs(30),
+            ..BucketSettings::default()
+        };
+        Bucket::open(&settings).await.unwrap()
+    };
+    run(async {
+        // Google's response to the deletion of a missing object.
+        let missing = "<Error><Code>NoSuchKey</Code><Message>no</Message></Error>";
+        let bucket = open(odd_service("404 Not Found", missing)).await;
+        bucket.delete("gone").await.unwrap();
+        let last = "<ListBucketResult><IsTruncated>false</IsTruncated><NextContinuationToken/>\
+                    <Contents><Key>a</Key><Size>1</Size></Contents></ListBucketResult>";
+        let bucket = open(odd_service("200 OK", last)).await;
+        assert_eq!(bucket.list("").await.unwrap().len(), 1);
+    });
+}

@@ -1,0 +1,164 @@
+//! Kills nodes while their bucket fails like a cloud service, and then reads their files from the bucket.
+//!
+//! `BUCKET_SEEDS=100` sets the number of runs (`make bucket`), `BUCKET_SEED=7` repeats a single one.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::time::Duration;
+
+use process_tests::http_faults::HttpFaults;
+use process_tests::random::Random;
+use process_tests::{BucketService, Client, Node, Sandbox, setting, wait};
+use serde_json::Value;
+
+const LIMIT: Duration = Duration::from_secs(120);
+const STEPS: usize = 40;
+const HOSTS: usize = 6;
+const DAYS: u64 = 4;
+
+/// Values by host and time.
+type Points = BTreeMap<(usize, u64), u64>;
+
+fn write(client: &Client, random: &mut Random, points: &mut Points) {
+    let mut lines = Vec::new();
+    for _ in 0..200 {
+        let host = random.below(HOSTS);
+        let second = random.between(0, DAYS * 86_400 - 1);
+        let (time, value) = (1_600_000_000 + second, random.between(0, 1000));
+        lines.push(format!("m,h=h{host} v={value}i {time}000000000"));
+        points.insert((host, time), value);
+    }
+    client.write("d", &lines.join("\n"));
+}
+
+/// The expected count and sum of each host, in the order of their names.
+fn expected(points: &Points) -> Vec<[u64; 2]> {
+    let mut hosts = BTreeMap::<usize, [u64; 2]>::new();
+    for ((host, _), value) in points {
+        let [count, sum] = hosts.entry(*host).or_default();
+        (*count, *sum) = (*count + 1, *sum + value);
+    }
+    hosts.into_values().collect()
+}
+
+/// The same values as returned by a node; `None` if it reports an error.
+fn answered(client: &Client) -> Option<Vec<[u64; 2]>> {
+    let query = "SELECT count(v), sum(v) FROM m GROUP BY h";
+    let answer = client.try_query("d", query).ok()?.json();
+    let result = &answer["results"][0];
+    if !result["error"].is_null() || !answer["error"].is_null() {
+        return None;
+    }
+    let series = result["series"].as_array().map_or(&[][..], Vec::as_slice);
+    let numbers = |one: &Value| {
+        let row = &one["values"][0];
+        [row[1].as_u64().unwrap(), row[2].as_u64().unwrap()]
+    };
+    Some(series.iter().map(numbers).collect())
+}
+
+/// Waits until the bucket contains exactly the files of the node, undamaged.
+fn settle(place: &Sandbox, node: &Node) {
+    let config = place.write_config().display().to_string();
+    let asked = ["inspect", "bucket", "--read", "--json", "--config", &config];
+    let mut last = String::new();
+    let settled = wait::within(LIMIT, || {
+        let metrics = node.client().get("/metrics").text();
+        let is_flushed = metrics.contains("\nhyperbytedb_memtable_bytes 0\n");
+        let here = place.data_files(".parquet").len() + place.data_files(".parquet.away").len();
+        let shown = place.command(&asked).output().ok()?;
+        last = format!("{is_flushed}, {here} files here, {shown:?}");
+        let report: Value = serde_json::from_slice(&shown.stdout).ok()?;
+        let is_whole = shown.status.success() && report["others"] == 0;
+        (is_flushed && is_whole && report["files"] == here).then_some(())
+    });
+    assert!(
+        settled.is_some(),
+        "not all files in the bucket, or others: {last}"
+    );
+}
+
+fn live(seed: u64) {
+    let service = match seed % 2 {
+        0 => BucketService::moto(),
+        _ => BucketService::s3s(),
+    };
+    let Some(service) = service else {
+        return;
+    };
+    let mut random = Random::new(seed);
+    let target = service.url().strip_prefix("http://").unwrap();
+    let proxy = HttpFaults::start(target, seed);
+    let cache_max_mb = ["0", "1", "10240"][random.below(3)];
+    let upload_after = ["\"0s\"", "\"1h\""][random.below(2)];
+    let place = service
+        .configure(Sandbox::new())
+        .with("flush", "interval_secs", "1")
+        .with("storage", "backend", "\"s3\"")
+        .with("storage.s3", "endpoint", &format!("{:?}", proxy.url()))
+        .with("storage.s3", "bucket", "\"files\"")
+        .with("storage.s3", "cache_max_mb", cache_max_mb)
+        .with("storage.s3", "upload_after", upload_after)
+        .with("storage.s3", "delete_after", "\"1s\"");
+    let mut node = place.start();
+    node.client().run("CREATE DATABASE d");
+    proxy.fail(true);
+    let (mut points, mut looked) = (Points::new(), 0);
+    for _ in 0..STEPS {
+        write(node.client(), &mut random, &mut points);
+        match random.below(12) {
+            0 => {
+                let host = random.below(HOSTS);
+                let delete = format!("DELETE FROM m WHERE h = 'h{host}'");
+                let _deleted = node.client().query("d", &delete);
+                points.retain(|(own, _), _| *own != host);
+            }
+            1 => {
+                node.kill();
+                node = place.start();
+            }
+            2..=4 => wait::until("it is flushed", LIMIT, || {
+                let metrics = node.client().get("/metrics").text();
+                let is_flushed = metrics.contains("\nhyperbytedb_memtable_bytes 0\n");
+                is_flushed.then_some(())
+            }),
+            5..=7 => {
+                if let Some(answer) = answered(node.client()) {
+                    assert_eq!(answer, expected(&points), "BUCKET_SEED={seed}");
+                    looked += 1;
+                }
+            }
+            _ => {}
+        }
+    }
+    proxy.fail(false);
+    settle(&place, &node);
+    assert_eq!(answered(node.client()), Some(expected(&points)));
+    node.kill();
+    for directory in ["data", "wal", "meta"] {
+        fs::remove_dir_all(place.path().join(directory)).unwrap();
+    }
+    let config = place.write_config().display().to_string();
+    let mut recover = place.command(&["recover", "--from", "s3", "--config", &config]);
+    let recovered = recover.output().unwrap();
+    assert!(recovered.status.success(), "{recovered:?}");
+    let node = place.start();
+    assert_eq!(answered(node.client()), Some(expected(&points)));
+    let (requests, failed) = proxy.counts();
+    assert!(failed > 0 && looked > 0, "BUCKET_SEED={seed} shows nothing");
+    eprintln!(
+        "BUCKET_SEED={seed}: {failed} of {requests} requests failed; {looked} answers meanwhile, all right"
+    );
+}
+
+#[test]
+fn whatever_the_bucket_does_nothing_is_lost_and_no_answer_is_wrong() {
+    let seeds = match setting::given("BUCKET_SEED") {
+        Some(seed) => seed..seed + 1,
+        None => 0..setting::number("BUCKET_SEEDS", 2),
+    };
+    for seed in seeds {
+        eprintln!("BUCKET_SEED={seed}");
+        live(seed);
+    }
+}

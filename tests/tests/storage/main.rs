@@ -1,0 +1,14 @@
+//! Durability of one node under crashes, full disks, overload and a failing S3 service.
+
+// Clippy allows `unwrap` in tests, but not in their helpers.
+#![allow(clippy::unwrap_used)]
+
+mod bad_input;
+mod bucket;
+mod bucket_contract;
+mod bucket_faults;
+mod crash;
+mod durability;
+mod overload;
+mod shutdown;
+mod wal_disk_space;
