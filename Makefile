@@ -1,36 +1,42 @@
 # The only door. What is built, run and tested here has one profile (release), so that nothing is compiled
 # twice; what is given to others takes the compiler longer (`make dist`).
 .DEFAULT_GOAL := run
-.PHONY: setup build run test check lint bench tune compat cluster sim laws damage bucket migration spark compose installed dist image image-s3 package tarball repository sbom checksums audit clean
+.PHONY: help setup build run test test-quick check lint bench tune compat cluster sim laws damage bucket migration spark compose installed dist image image-s3 package tarball repository sbom checksums audit clean
 
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 # rustup's cargo may not be on the PATH of the shell that installed it.
 export PATH := $(HOME)/.cargo/bin:$(PATH)
 
-setup:
+help: ## list these targets
+	@awk -F ':.* ## ' '/^[a-z0-9-]+:.* ## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+
+setup: ## install what a build needs
 	@scripts/setup
 
 # The whole workspace, so that every command resolves the same features and none
 # compiles a dependency anew.
 BUILD := cargo build --release --workspace --bins
 
-build: setup
+build: setup ## build both programs
 	$(BUILD)
 
 # A node on 127.0.0.1:8086 with its data in ./data. A node alone needs no replicator, which takes minutes to compile.
-run: setup
+run: setup ## build and start a node
 	$(BUILD:--bins=--bin hyperbytedb)
 	@scripts/run $(TARGET)/release/hyperbytedb
 
 # Builds the programs as well. Tests that need root would fail much later, so this says it first.
-test:
+test: ## all tests, with real clients, containers and crashes; needs root
 	@[ "$$(id -u)" = 0 ] || [ "$$HYPERBYTEDB_UNPRIVILEGED" = 1 ] || { \
 		echo 'Some tests need root. Run as root, or leave them out: HYPERBYTEDB_UNPRIVILEGED=1 make test' >&2; exit 1; }
 	@scripts/setup tests
 	cargo test --release --workspace
 	COMPAT_ONLY=fuzz scripts/compat
 
-check:
+test-quick: build ## unit, storage engine and API tests; needs neither root nor Docker
+	cargo test --release --workspace --lib --test engine --test layout --test api
+
+check: ## formatting, lints, documentation and licences
 	@scripts/setup checks
 	@scripts/lint
 	cargo fmt --all --check
@@ -39,108 +45,108 @@ check:
 	@scripts/deny
 
 # The part of `make check` that needs no Rust: Python, shell scripts, TypeScript.
-lint:
+lint: ## only the linters of Python, shell scripts and TypeScript
 	@scripts/setup linters
 	@scripts/lint
 
 # What is known of dependencies today; fails when that cannot be found out.
-audit:
+audit: ## known vulnerabilities of dependencies; needs the network
 	@scripts/setup deny
 	@scripts/deny advisories
 
-bench:
+bench: ## speed, disk space and memory beside InfluxDB 1.x and VictoriaMetrics (an hour)
 	@scripts/setup tests
 	@scripts/dist
 	@scripts/bench
 
 # How often each piece of code runs, which the next `make dist` optimises by; it counts by itself where nobody has.
-tune:
+tune: ## measure which code runs often, for `make dist` to optimize
 	@scripts/setup dist
 	@scripts/tune
 
 # Against a real InfluxDB; COMPAT_QUERIES and COMPAT_SEEDS make it large.
-compat:
+compat: ## send the same statements to InfluxDB 1.x and to HyperbyteDB
 	@scripts/setup tests
 	$(BUILD)
 	@scripts/compat
 
 # Clusters under faults for long; scripts/cluster tells what makes it longer.
-cluster:
+cluster: ## three nodes under killed processes and network failures (an hour)
 	@scripts/setup tests
 	@scripts/cluster
 
 # Replicators in simulated time, under faults that a seed decides: SIM_SEED=7 repeats one.
-sim: setup
+sim: setup ## a thousand clusters in simulated time, each with different faults
 	SIM_SEEDS=$${SIM_SEEDS:-1000} cargo test --release --workspace --test simulation -- --nocapture
 
 # Properties on many new cases: PROPTEST_RNG_SEED=7 repeats a run.
 laws: PROPTEST_RNG_SEED ?= $(shell date +%s)
 laws: PROPTEST_CASES ?= 1000
-laws: setup
+laws: setup ## every property test on a thousand new cases
 	PROPTEST_RNG_SEED=$(PROPTEST_RNG_SEED) PROPTEST_CASES=$(PROPTEST_CASES) cargo test --release --workspace --lib --test engine
 
 # Catalogs, logs, and what replicators keep, damaged in ways that a seed decides: DAMAGE_SEED=7 repeats one.
-damage: setup
+damage: setup ## a thousand corrupt catalogs and WALs; no point may be lost silently
 	DAMAGE_SEEDS=$${DAMAGE_SEEDS:-1000} cargo test --release --workspace --lib --test engine damage
 
 # Nodes whose bucket fails, for long: BUCKET_SEED=7 repeats one.
-bucket:
+bucket: ## nodes whose S3 service fails
 	@scripts/setup tests
 	BUCKET_SEEDS=$${BUCKET_SEEDS:-100} cargo test --release --workspace --test storage bucket_faults:: -- --nocapture
 
 # 200 moves from a real InfluxDB under random changes, and 200 faults that `migrate verify` must name.
-migration:
+migration: ## 200 migrations from a real InfluxDB under random changes
 	@scripts/setup tests
 	$(BUILD)
 	MIGRATION_SEEDS=$${MIGRATION_SEEDS:-200} PLANTED_SEEDS=$${PLANTED_SEEDS:-10} \
 		cargo test --release --workspace --test cli migrate_model:: -- --nocapture --test-threads 1
 
 # Exports and data files read by Spark, beside DuckDB and ClickHouse, and after more random changes; needs Java 17 or 21.
-spark:
+spark: ## read exports and data files with Spark; needs Java
 	@scripts/setup tests
 	$(BUILD)
 	WITH_SPARK=1 COPY_SEEDS=$${COPY_SEEDS:-10} cargo test --release --workspace --test parquet -- --test-threads 1
 
 # The cluster of docker-compose.yml, in a Docker engine of its own; needs root. `make test` does it, too.
-compose:
+compose: ## the cluster of docker-compose.yml in its own Docker engine; needs root
 	@scripts/setup tests
 	cargo test --release --workspace --test deployment compose:: -- --nocapture
 
 # Whether `cargo install` of the last commit gives a program that works.
-installed: setup
+installed: setup ## check that `cargo install` gives a working program
 	@scripts/installed
 
 # Both programs with the engine library; ARCH=arm64 makes them for such machines.
-dist:
+dist: ## both programs and the chDB library for other machines; ARCH=arm64 for arm64
 	@scripts/setup dist
 	@scripts/dist
 
 # BINARIES=compiled makes the programs in the image's own system, which a newer one here needs.
 # IMAGE_ARGS: more for `docker build`, such as another base or labels.
 BINARIES := prebuilt
-image: $(if $(filter prebuilt,$(BINARIES)),dist)
+image: $(if $(filter prebuilt,$(BINARIES)),dist) ## container images of both programs
 	docker build --target hyperbytedb --build-arg BINARIES=$(BINARIES) $(IMAGE_ARGS) --tag hyperbytedb .
 	docker build --target replicator --build-arg BINARIES=$(BINARIES) $(IMAGE_ARGS) --tag hyperbytedb-replicator .
 
 # The service of the profile s3.
-image-s3:
+image-s3: ## the image of the S3 service in docker-compose.yml
 	cargo install --locked --features binary --root dist/s3 s3s-fs@0.14.1
 	docker build --target s3 --build-arg BINARIES=prebuilt --tag hyperbytedb-s3 .
 
 # Debian packages of both and of the engine library, with units for systemd.
-package: dist
+package: dist ## Debian packages with systemd units
 	@scripts/package
 
 # The same for other systems.
-tarball: dist
+tarball: dist ## an archive for other systems
 	@scripts/tarball
 
 # A Debian repository of the packages in dist/, to be put on any web server.
-repository:
+repository: ## an apt repository of the packages, as static files
 	@scripts/repository
 
 # What both programs are made of, for those who watch over that. It depends on the machine, so its name says which.
-sbom:
+sbom: ## software bills of materials
 	cargo install --locked --root dist/tools cargo-cyclonedx@0.5.10
 	PATH="$(CURDIR)/dist/tools/bin:$$PATH" cargo cyclonedx --quiet --format json --spec-version 1.5 \
 		--describe binaries --manifest-path hyperbytedb/Cargo.toml
@@ -149,9 +155,9 @@ sbom:
 	rm tests/bench-client_bin.cdx.json
 
 # Of what is given to others.
-checksums:
+checksums: ## checksums of the release files
 	cd dist && sha256sum *.deb *.tar.gz *.cdx.json >SHA256SUMS
 
 # Build output and nothing else: data, and what scripts/setup fetched, stay.
-clean:
+clean: ## remove build output
 	cargo clean
