@@ -330,7 +330,9 @@ with `id` and `file` returns a file, `DELETE` with `id` ends it.",
         about: "Returns the points of `db` as line protocol, with the statements that create the database. `rp`, \
 `measurement`, `start` and `end` (RFC 3339) choose, `lponly=true` leaves the statements out. `format=parquet` returns one \
 measurement as a Parquet file; with `partitioned=true` its columns are named as in [a copy](outgrow.md#column-names). \
-`format=days` lists the days that have points, and the columns of each measurement.",
+`format=days` lists the days that have points, and the columns of each measurement. `format=expiry` gives, for each policy, the \
+time in nanoseconds before which points may have expired. An unknown `rp` or `measurement` and a `start` after `end` are errors \
+in line protocol.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/export?db=home&measurement=weather""#,
         ..Route::for_admins("/api/v1/export", "GET", Action::Export)
     },
