@@ -12,8 +12,6 @@ use crate::ids::{LogId, NodeId};
 pub const FORMAT: u8 = 2;
 /// Another node accepted the entry, so it is not sent to others.
 pub const REPLICATED: u8 = 1;
-/// A node forwarded the entry without the version that it gave.
-pub const FORWARDED: u8 = 2;
 /// The number of bytes before the names.
 pub const FIXED_BYTES: usize = 1 + 8 + 1 + 1 + 5 * 8;
 /// The maximum length of a name in bytes.

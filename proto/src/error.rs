@@ -99,12 +99,6 @@ impl ErrorCode {
     pub fn of(text: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|code| code.text() == text)
     }
-
-    /// Returns true if a retry may help.
-    #[must_use]
-    pub fn is_retryable(self) -> bool {
-        self.http() == 503
-    }
 }
 
 /// A code, and a message that names the affected thing and the remedy.

@@ -12,7 +12,6 @@ use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 use proto::config::{SeedSet, parse_peers, seed_set};
 use proto::v1::{Introduction, LastRun, NodeState, RaftPhase, Sender, StateResponse};
-use proto::{ClusterError, ErrorCode};
 use tokio::sync::watch;
 
 use self::sessions::Sessions;
@@ -122,22 +121,6 @@ impl Node {
         let peers = peers.unwrap_or_default();
         let addresses = peers.iter().map(|peer| peer.address.as_str());
         seed_set(&config.cluster.cluster_addr, addresses)
-    }
-
-    /// The last state of the database.
-    ///
-    /// # Errors
-    /// When the database does not respond.
-    pub fn last_state(&self) -> Result<StateResponse, ClusterError> {
-        self.observed.state.borrow().clone().ok_or_else(|| {
-            ClusterError::new(
-                ErrorCode::DatabaseDown,
-                format!(
-                    "the database of node {} does not answer",
-                    self.config.cluster.node_id
-                ),
-            )
-        })
     }
 
     /// Identifies this node in all messages to peers.

@@ -95,15 +95,6 @@ impl Expression {
         })
     }
 
-    /// The index of the column if the expression is a plain reference.
-    #[must_use]
-    pub fn as_column(&self) -> Option<usize> {
-        match self.node {
-            Node::Column(index) => Some(index),
-            _ => None,
-        }
-    }
-
     /// Computes the column for `len` rows.
     #[must_use]
     pub fn evaluate(&self, columns: &[Column], len: usize) -> Column {

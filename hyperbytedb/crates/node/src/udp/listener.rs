@@ -1,7 +1,6 @@
 //! Receives datagrams, combines them into batches and passes these to the write service.
 
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -74,14 +73,6 @@ impl Listener {
             settings,
             statistics,
         })
-    }
-
-    /// The address of the socket.
-    ///
-    /// # Errors
-    /// When the system does not report it.
-    pub fn local_address(&self) -> io::Result<SocketAddr> {
-        self.socket.local_addr()
     }
 
     /// Receives datagrams until `stop` completes, then stores the remaining points.
