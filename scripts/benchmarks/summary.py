@@ -70,12 +70,31 @@ def headlines(t):
     ingest = t.number("ingest", "InfluxDB", 1)
     mean = t.number("compare", "geometric mean", 1, under="in files")
     ours, theirs = t.cells("compare", "data files, bytes per value")[2:]
+    version = re.search(r", InfluxDB v(\d+\.\d+\.\d+)", t.text).group(1)
     return [
-        f"Compared with InfluxDB 1.x on the same machine with {t.cores()} cores ([benchmarks](docs/benchmarks.md)):",
+        f"Compared with InfluxDB {version} on the same machine with {t.cores()} cores ([benchmarks](docs/benchmarks.md)):",
         "",
         f"- **Writes**: {millions(t.number('ingest', 'hyperbytedb', 2))} rows of 10 fields a second, {times(ingest)} as many.",
         f"- **Queries** of dashboards: {times(mean)} as fast on average.",
         f"- **Disk**: {ours} bytes for an integer value instead of {theirs}.",
+        "",
+        *current_influxdb(t.text),
+    ]
+
+
+def current_influxdb(text: str) -> list[str]:
+    """The README's sentence about the TSBS run against InfluxDB's development branch."""
+    section = text.partition("### Against current versions")[2].partition("<!--")[0]
+    date = re.search(r"`master-1\.x` at\s+\w+ \(([\d-]+)\)", section)
+    rows = [line.split("|") for line in section.splitlines() if line.startswith("| ")][1:]
+    ratios = {row[1].strip(): float(row[5]) for row in rows}
+    load = ratios.get("load, plain bodies, rows/s")
+    queries = [ratio for name, ratio in ratios.items() if not name.startswith("load")]
+    if not (date and load and queries):
+        raise SystemExit("docs/benchmarks.md: 'Against current versions' lacks InfluxDB's date, the load or the queries")
+    return [
+        f"Against InfluxDB's `master-1.x` branch of {date.group(1)}, [TSBS](docs/benchmarks.md#against-current-versions) measures",
+        f"uncompressed writes {load:.1f} times as fast, and queries {min(queries):.1f} to {max(queries):.0f} times as fast.",
     ]
 
 
