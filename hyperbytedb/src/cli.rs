@@ -191,10 +191,7 @@ pub fn run() -> ExitCode {
     let config = arguments.config.as_deref();
     match &arguments.command {
         Some(Command::Version { json }) => {
-            match json {
-                true => print_json(&serde_json::json!({ "version": env!("CARGO_PKG_VERSION") })),
-                false => print(&format!("hyperbytedb {}\n", env!("CARGO_PKG_VERSION"))),
-            }
+            print_version(*json);
             return ExitCode::SUCCESS;
         }
         Some(Command::Config {
@@ -287,6 +284,18 @@ fn serve(config: Config, notes: &[String]) -> ExitCode {
     // A query of the embedded ClickHouse cannot be cancelled.
     chdb::leave();
     ExitCode::SUCCESS
+}
+
+fn print_version(json: bool) {
+    if !json {
+        return print(&format!("hyperbytedb {}\n", env!("CARGO_PKG_VERSION")));
+    }
+    // Only `scripts/dist` sets the commit. Otherwise every commit would cost developers a rebuild.
+    print_json(&serde_json::json!({
+        "version": env!("CARGO_PKG_VERSION"),
+        "commit": option_env!("HYPERBYTEDB_COMMIT").filter(|commit| !commit.is_empty()),
+        "formats": storage::FormatVersions::LATEST,
+    }));
 }
 
 #[cfg(test)]

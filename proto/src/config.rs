@@ -25,7 +25,7 @@ pub const REPLICATOR_PORT: u16 = 8087;
 /// The maximum number of nodes in a cluster.
 pub const MEMBERS_MAX: usize = 64;
 
-/// Keys of an earlier system with this name, which are accepted but have no effect.
+/// Keys that are accepted but have no effect.
 pub const WITHOUT_EFFECT: &[&str] = &[
     "cluster.replication_max_retries",
     "cluster.replication_queue_depth",
@@ -99,17 +99,17 @@ crate::section! {
         pub raft_snapshot_threshold: u64 = 1000,
         /// When writes are acknowledged.
         pub replication: Replication = Replication::default(),
-        /// No effect: accepted for compatibility with configuration files of an earlier system.
+        /// No effect: accepted so that existing configuration files still load.
         pub replication_max_retries: u64 = 5,
-        /// No effect: accepted for compatibility with configuration files of an earlier system.
+        /// No effect: accepted so that existing configuration files still load.
         pub replication_queue_depth: usize = 8192,
-        /// No effect: accepted for compatibility with configuration files of an earlier system.
+        /// No effect: accepted so that existing configuration files still load.
         pub replication_max_inflight_batches: usize = 8,
-        /// No effect: accepted for compatibility with configuration files of an earlier system.
+        /// No effect: accepted so that existing configuration files still load.
         pub replicate_receiver_queue_depth: usize = 1024,
-        /// No effect: accepted for compatibility with configuration files of an earlier system.
+        /// No effect: accepted so that existing configuration files still load.
         pub replicate_receiver_workers: usize = 1,
-        /// No effect: accepted for compatibility with configuration files of an earlier system.
+        /// No effect: accepted so that existing configuration files still load.
         pub replication_truncate_stale_peer_multiplier: u64 = 2,
         /// Compare data with other nodes and fetch what is missing.
         pub anti_entropy_enabled: bool = true,
@@ -120,7 +120,7 @@ crate::section! {
         /// Answer queries during the initial sync of an empty node, from the data received so far. Otherwise, queries
         /// get 503.
         pub read_while_syncing: bool = false,
-        /// No effect: accepted for compatibility with configuration files of an earlier system.
+        /// No effect: accepted so that existing configuration files still load.
         pub sync_max_concurrent_files: usize = 4,
     }
 }

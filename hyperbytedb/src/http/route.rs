@@ -198,7 +198,7 @@ answers 204 at once. Parameters may stand in the URL or in a form. As in InfluxD
 something, too. `read_only=true` prevents that for both methods: if any statement would make a change (`SELECT … INTO`, also \
 under `EXPLAIN`, `KILL` and `BACKFILL` included), none is executed, and the answer is 403 with an error that begins with \
 `read-only request`. A value other than `true` or `false` gets 400. The header \
-`Accept` chooses JSON, `application/csv`, `application/x-msgpack` or [columns](columnar-msgpack.md). The error of a single \
+`Accept` chooses JSON (the default), CSV (`application/csv`) or MessagePack (`application/x-msgpack`). The error of a single \
 statement is part of an answer with status 200.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/query" --data-urlencode 'q=CREATE DATABASE home'
 curl --fail --get "$HYPERBYTEDB_URL/query?db=home&epoch=s" --data-urlencode 'q=SHOW MEASUREMENTS'

@@ -285,3 +285,19 @@ fn health_asks_the_node_that_is_named() {
     let asked = asked.env("HYPERBYTEDB_URL", node.url());
     assert!(asked.status().expect("the command").success());
 }
+
+#[test]
+fn version_as_json_names_the_commit_and_the_formats() {
+    let output = Sandbox::new()
+        .command(&["version", "--json"])
+        .output()
+        .expect("it runs");
+    let version: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert!(
+        version["version"].is_string() && version.get("commit").is_some(),
+        "{version}"
+    );
+    for format in ["catalog", "wal", "backup_manifest"] {
+        assert!(version["formats"][format].as_u64() > Some(1), "{version}");
+    }
+}

@@ -29,7 +29,7 @@ pub const MANIFEST_FORMAT: u32 = 1;
 /// The format of manifests with altered databases, which earlier versions would misread.
 const MANIFEST_FORMAT_ALTERED: u32 = 2;
 /// The format of manifests with a migration, whose tombstones earlier versions would misread.
-const MANIFEST_FORMAT_MIGRATION: u32 = 3;
+pub(crate) const MANIFEST_FORMAT_MIGRATION: u32 = 3;
 
 /// The contents of a backup, with the files that hold them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -78,7 +78,7 @@ const FORMAT_RENAME_RECORDS: u64 = 5;
 /// Version 5 with a migration, whose versions, tombstones and WAL entries an earlier version would misread. A catalog
 /// gets it when its first one is opened.
 const FORMAT_MIGRATION: u64 = 6;
-const FORMAT_LATEST: u64 = FORMAT_MIGRATION;
+pub(crate) const FORMAT_LATEST: u64 = FORMAT_MIGRATION;
 
 /// The position up to which the WAL is flushed, and the state of the clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -21,6 +21,7 @@ mod error;
 pub mod faults;
 mod files;
 mod flush;
+mod formats;
 pub mod inspect;
 mod kv;
 mod lock;
@@ -71,6 +72,7 @@ pub use engine::{
 };
 pub use error::{MigrationError, Result, StorageError};
 pub use files::{Answer, FileHandle, Remote};
+pub use formats::FormatVersions;
 pub use lock::{DirectoryLock, LOCK_FILE};
 pub use memtable::run::SortedRun;
 pub use metrics::WorkDone;

@@ -6,8 +6,9 @@ mod ring;
 mod watermarks;
 
 pub use entry::{
-    Entry, Gap, Header, LogPosition, Origin, RowVersions, Stamp, as_replicated, decode_entry,
-    encode_entry, encode_marker, encode_rows, header_of, names_of, stamp,
+    Entry, FORMAT as ENTRY_FORMAT, Gap, Header, LogPosition, Origin, RowVersions, Stamp,
+    as_replicated, decode_entry, encode_entry, encode_marker, encode_rows, header_of, names_of,
+    stamp,
 };
 pub use log::{CatalogNote, Wal};
 pub use ring::Ring;

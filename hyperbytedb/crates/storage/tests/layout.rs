@@ -41,6 +41,7 @@ const LEVELS: &[&[&str]] = &[
     &["migration"],
     &["engine"],
     &["backup"],
+    &["formats"],
 ];
 
 /// Uses within a row or upwards: file handles contain catalog entries, and paths their names; the catalog stores

@@ -241,9 +241,9 @@ section! {
         pub time_bucket_duration: String = "1d".into(),
         /// No effect: a flush writes all points in memory.
         pub max_points_per_batch: usize = 0,
-        /// No effect: all waiting writes share one append.
+        /// No effect: waiting writes share one WAL append, up to 512 requests or about 16 MiB.
         pub wal_batch_size: usize = 64,
-        /// No effect: an append never waits for more writes.
+        /// No effect: under concurrent load, group commit collects writes for up to about 2 ms; a single writer never waits.
         pub wal_batch_delay_us: u64 = 200,
         /// Milliseconds that a write waits for free memory before it gets 503.
         pub wal_enqueue_timeout_ms: u64 = 5000,

@@ -1,4 +1,4 @@
-//! Keys that configuration files of an earlier system of this name may hold and that have
+//! Keys that existing configuration files may hold and that have
 //! no effect in this version. They are taken, so that such a file can be used as it is,
 //! and reported, so that nobody relies on them; switches that promise protection or
 //! redundancy are refused when they are on.

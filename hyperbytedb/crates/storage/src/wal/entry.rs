@@ -33,7 +33,7 @@ use points::codec::{decode_numbers, encode_numbers};
 
 use crate::clock::Version;
 
-const FORMAT: u8 = 2;
+pub const FORMAT: u8 = 2;
 const FORMAT_OF_BEFORE: u8 = 1;
 const VERSION_AT: usize = 1;
 const FLAGS_AT: usize = 9;

@@ -1,0 +1,20 @@
+//! The versions of the formats on disk, which decide whether a rollback can open the data.
+
+use serde::Serialize;
+
+/// The version of each format. `docs/format.md` describes them.
+#[derive(Debug, Clone, Copy, Serialize)]
+pub struct FormatVersions {
+    pub catalog: u64,
+    pub wal: u8,
+    pub backup_manifest: u32,
+}
+
+impl FormatVersions {
+    /// The newest formats that this build reads.
+    pub const LATEST: Self = Self {
+        catalog: crate::catalog::FORMAT_LATEST,
+        wal: crate::wal::ENTRY_FORMAT,
+        backup_manifest: crate::backup::MANIFEST_FORMAT_MIGRATION,
+    };
+}
