@@ -1,5 +1,39 @@
-//! Anti-entropy: each node compares its data with that of its peers and fetches what it lacks. Nodes compare digests
-//! over ever smaller time ranges, and transfer rows only where the digests differ.
+//! Anti-entropy: each node compares its data with that of its peers and fetches what it lacks.
+//!
+//! Replication and hinted handoff deliver WAL entries, but both have limits. Anti-entropy repairs what they cannot:
+//! gaps left by a hint log or WAL that outgrew its limits, a node that starts empty or from an old disk, and
+//! quarantined files. The storage engine's module `anti_entropy` defines the digests.
+//!
+//! # A session
+//!
+//! A `session` first compares one digest for each table. Where they differ, it narrows the time range from about a year
+//! down to an hour, and then to single series (`plan`). It stops narrowing as soon as fetching the whole range is
+//! cheaper. Equal replicas thus exchange very little, and the rows transferred depend on the difference, not on the
+//! size of the table.
+//!
+//! A session only pulls. Fetched rows keep their versions and the higher version wins, so a node need not know which
+//! side is right, and an interrupted session can simply be repeated. The peer gets what it lacks in a session of its
+//! own. Before storing rows, a node waits until it has applied all schema changes that the peer has; otherwise it would
+//! discard rows of a database that it does not know yet.
+//!
+//! # When sessions run
+//!
+//! `task` runs one session at a time, in this order of priority:
+//!
+//! 1. The initial sync of an incomplete node (`filling`). It has no rate limit and runs even if anti-entropy is
+//!    disabled, because the node cannot answer queries until it ends.
+//! 2. A session with the peer that can close the most gaps.
+//! 3. A routine session at the configured interval, with each peer in turn.
+//!
+//! Routine sessions skip hours with unflushed points, which differ while replication is under way, and hours that are
+//! about to expire. A session that fills the node or closes a gap must miss nothing, so both nodes flush first and it
+//! includes those hours.
+//!
+//! # Tombstones
+//!
+//! A node that had discarded a tombstone could fetch the deleted points from a peer that still has them. `purge`
+//! therefore lets tombstones go only when every member has all older writes and deletes, and orders that step through
+//! Raft.
 
 pub mod compare;
 pub mod data;

@@ -1,10 +1,26 @@
-//! The data that replicas compare with each other, and exchange where they differ.
+//! The storage side of anti-entropy: digests that replicas compare, and the rows that they exchange where the digests
+//! differ. The replicator's module `anti_entropy` runs the protocol.
 //!
-//! Anti-entropy compares sums over the values of a measurement, hour by hour: nodes with the same values have the same
-//! sums, however their data is split into files. The sums cover the values that readers see, with their versions, and
-//! only those in files: points in memory are on their way to the other nodes anyway, and their hours are reported as
-//! busy. Sums of unchanged files are cached; the sums of files that have their hours to themselves are also kept in the
-//! catalog.
+//! # Digests
+//!
+//! Replicas flush and compact independently, so their files differ even when their data is the same, and file checksums
+//! cannot be compared. Instead, each visible value is hashed with its series, field, timestamp and version. A digest is
+//! the count and the sum of these hashes. Addition ignores order and grouping, so a digest does not depend on how
+//! values are split into files, and the digest of a long time range (a `Cell`) is the sum of the digests of its hours.
+//!
+//! Digests cover only files. Points in memory are usually still being replicated and would show up as false
+//! differences, so their hours are reported as busy, and routine comparisons skip them.
+//!
+//! Computing a digest reads every value. Digests are therefore cached by the files and tombstones that they depend on.
+//! Those of a file that shares its hours with no other file are also stored in the catalog, so that they survive a
+//! restart.
+//!
+//! # Repair
+//!
+//! Rows travel as WAL entries that keep the version of each value. The receiver commits, flushes and merges them like
+//! any other write; there is no second way into the data files. A repair is thus idempotent, cannot replace a newer
+//! value, and cannot undo a delete. Files are verified against their checksums before their rows are hashed or sent, so
+//! that corruption does not spread to other nodes.
 
 mod cells;
 mod kept;

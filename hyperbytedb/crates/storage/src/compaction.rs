@@ -3,6 +3,10 @@
 //! `picker` decides, by numbers alone, which files of a table are compacted; `merge` writes the new file in bounded
 //! memory and replaces the old ones in one transaction; `worker` does so in the background, and `throttle` lets other work
 //! go first. `clean` removes deleted points from files.
+//!
+//! Compaction yields to flushes, because a flush frees the memory that writes wait for. It pauses while a flush runs or
+//! the memtables are nearly full; an urgent compaction pauses for no longer than it has worked. It takes the
+//! `positions` lock, and so blocks writes, only for its catalog transaction.
 
 mod clean;
 mod merge;

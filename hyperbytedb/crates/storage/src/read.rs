@@ -1,4 +1,39 @@
-//! The read path: a consistent view of one measurement, and the way its sources are read and merged.
+//! The read path: a consistent view of one table, and the merging of its sources.
+//!
+//! A source is a data file or a sorted run in memory. A `ReadView` copies the table's lists of files, runs and
+//! tombstones under one hold of the table lock. Sources are immutable and reference-counted, so later writes, flushes
+//! and compactions do not change what the view reads, and they do not have to wait for the query.
+//!
+//! # Merge only where necessary
+//!
+//! Several sources may hold the same point, and a tombstone may hide it. `rows::merge` resolves both, but it has to
+//! read versions and sort the rows. Most data needs none of that, because most points are written once and in time
+//! order. The view therefore computes its merge windows from metadata. These are the time ranges in which
+//!
+//! - two sources overlap,
+//! - a tombstone may hide rows of the selected series, or
+//! - values must be cast to a declared type.
+//!
+//! Rows inside a window must be merged. Rows outside are read straight from their source, so that the executors can
+//! aggregate them in place or count them from file footers. A window that is too wide only costs time, while one that
+//! is too narrow would return overwritten or deleted values. For that reason `overlap` may join windows to limit their
+//! number.
+//!
+//! Consecutive flushes usually overlap in time without sharing a point, because clients write concurrently.
+//! `duplicates` checks this by reading only series and timestamps. The table caches the result, and later reads skip
+//! those windows.
+//!
+//! # Three ways to merge in bounded memory
+//!
+//! - `merge_part` takes a few series at a time from all overlapping files. Files are sorted by series, so this avoids
+//!   decoding the same pages again for every slice of time. Queries use it where they can.
+//! - `ReadView::merge_slice` takes all selected series for a slice of time. It is the fallback for windows without
+//!   files, for very long series, and for many small files.
+//! - `series_walk` streams sources of any size in the order of series keys, which is the order in which files are
+//!   written. Compaction and anti-entropy use it.
+//!
+//! Values are stored, merged and compared in the type in which they were written. The cast to a declared type comes
+//! last, and so does the choice between values of different types for one point (`rows::retyped`).
 
 pub mod cast_report;
 mod duplicates;

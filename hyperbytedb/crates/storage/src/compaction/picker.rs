@@ -1,9 +1,43 @@
-//! Decides which files of a table are compacted. Pure.
+//! The compaction picker decides which files of a table to compact next. It is a pure function of file metadata and the
+//! current time, so its policy can be tested without a disk.
 //!
-//! Time is divided into slots: partitions, and wider slots, each eight times as wide as those of the level below. A
-//! file belongs to the narrowest slot that contains all its times. While a slot receives writes, files of similar size
-//! are compacted, so that a row is rewritten once each time its file grows fourfold. The files of a slot at rest become
-//! one file, or several consecutive ones if one would be too large. Small slots at rest become one wider slot.
+//! A query pays for every file that it opens, and for merging files that overlap in time. Compaction pays by rewriting
+//! rows. The picker aims at few files without overlaps, while rewriting each row only a few times.
+//!
+//! # Slots
+//!
+//! Time is divided into aligned slots. The narrowest slot is a partition, and each wider one spans eight slots of the
+//! level below. A file belongs to the narrowest slot that contains all its timestamps. Compacting by slot keeps old and
+//! new points apart, so that queries can skip, and retention can remove, whole files.
+//!
+//! # Rules
+//!
+//! `plan` returns the job of the first rule that applies:
+//!
+//! 1. `straddling` splits a file that fits into no slot.
+//! 2. `tier` does size-tiered compaction in a slot that still receives writes, or has too many files for one job. It
+//!    combines files of one size class, where the classes are powers of four in rows. A row is thus rewritten about
+//!    once each time its file grows fourfold, not after every flush.
+//! 3. `settle` does the final compaction of a slot that has been idle for `rest_ms`. It leaves files that do not
+//!    overlap: one, or several consecutive ones if they would not fit into the target size.
+//! 4. `absorb` merges late rows into the files of a wide slot. The fewer they are, the longer they wait, so that one
+//!    late row a day does not rewrite a large file every day.
+//! 5. `widen` combines small, idle slots into a wider one, at least a day after that slot has ended. Without it, a
+//!    sparse measurement would keep a tiny file for every partition. The retention policy limits the width.
+//!
+//! # Version order
+//!
+//! Unless a file stores a version for each row (`keep_versions`, as in a cluster), all its rows count as having the
+//! file's highest version. Compaction then raises the version of the older rows. Suppose that files A, B and C were
+//! written in this order, and B overwrites a point of A. Compacting only A and C would give A's old value the version
+//! of C, and it would win over B's. The picker therefore rejects a job if another file overlaps its inputs both in time
+//! and in version (`between`). Splitting a file changes no version and is always safe.
+//!
+//! # Bounds
+//!
+//! A job has limits on its input files and on their series, which bound its memory. If a slot has more, the oldest
+//! files go first. The limits give way only to include a pair of overlapping files, without which the job would make no
+//! progress, and to keep files together that were written together. A damaged file is never an input.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,30 @@
-//! Deletes as reads, flushes and late writes apply them: the versioned tombstones of a database, and their matching
-//! series in one table.
+//! Tombstones: how deletes are represented and applied.
+//!
+//! Data files are immutable, and a delete must take effect at once. So a delete removes nothing. It records a tombstone
+//! with a version and a scope: retention policy, measurements, series, time range, and optionally fields. The tombstone
+//! hides every value in its scope that has a lower version, and leaves later writes visible. The outcome depends on
+//! versions alone, so replicas agree even if a write and a delete reach them in different orders.
+//!
+//! A tombstone belongs to a database (`DatabaseTombstone`) and describes its series by a predicate. It must also hide
+//! late points from other nodes, whose series or table may not exist here yet. Each table resolves the predicate into a
+//! set of series ids (`ResolvedTombstone`) when the tombstone arrives or the table is created or loaded, and extends
+//! the set as series are added. Testing a row then takes a set lookup instead of a comparison of tags.
+//!
+//! # Life cycle
+//!
+//! 1. `ddl::delete` commits the tombstone to the catalog and adds it to the tables, between two group commits. From
+//!    then on reads, flushes and compactions leave out what it hides.
+//! 2. A background thread removes the series that have no points left from the index; the code calls this settling. The
+//!    statement waits only briefly for it. Statements that list series wait for it, up to a minute.
+//! 3. The space is reclaimed. The retention worker removes files that are hidden completely, and `compaction::clean`
+//!    rewrites the others. Each file records the sequence number of the last tombstone applied to it (`clean_seq`), so
+//!    it is not checked against that tombstone again.
+//! 4. A flush discards the tombstone once it is settled and nothing that it hides is left in the WAL, in memory or in a
+//!    file (`flush::commit`).
+//!
+//! Discarding a tombstone too early would bring deleted points back. In a cluster it therefore also waits until the
+//! Raft leader has announced that no older write can arrive (`purged_below`). An open migration keeps tombstones too,
+//! because it writes points with versions below those of all clients.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,39 @@
-//! Group commit: the only thread that appends to the WAL.
+//! Group commit: a single thread appends all writes to the WAL.
+//!
+//! An append with its fsync costs about as much as ten small writes, so concurrent writes share one. Writers validate,
+//! encode and sort their batches on their own threads, then queue a `Commit` and wait. This thread takes everything in
+//! the queue, up to `GROUP_MAX` commits and about `GROUP_BYTES_MAX` bytes, and processes the group under the
+//! `positions` lock:
+//!
+//! 1. It checks that each commit still matches the schema.
+//! 2. It gives each entry its version. Entries from other nodes keep theirs.
+//! 3. It appends all entries in one atomic RocksDB batch, with an fsync if the configuration or any commit asks for
+//!    one.
+//! 4. It adds the rows to the memtables and advances the `visible` position.
+//!
+//! It replies to the writers after releasing the lock. If the append fails, every commit in the group fails and none of
+//! its rows becomes visible.
+//!
+//! # Why one thread and one lock
+//!
+//! Versions and WAL positions are assigned together, so the versions that this node issues rise with the position.
+//! Schema changes, deletes and the freeze at the start of a flush take the same lock. Each of them therefore happens
+//! between two groups, never between an append and the memtable update that belongs to it.
+//!
+//! # Drops that race with a write
+//!
+//! A write is prepared without the `positions` lock, so that sorting runs in parallel. Its measurement, series, field
+//! or retention policy may be dropped before the commit. This thread then prepares the write again from its WAL entry,
+//! while the lock keeps out further drops. The result is that of a write that arrived just after the drop: it creates
+//! the measurement again, or fails because the policy is gone. Rows never go into a dropped table, where no query would
+//! find them.
+//!
+//! # Group size
+//!
+//! There is no fixed delay: the commits that arrive during one fsync form the next group, so groups grow with the load.
+//! Only after a group of `MANY` or more commits does the thread yield the processor to writers that are about to queue,
+//! for about `GATHERING` at most. A single writer never waits. The queue is bounded, and blocks writers when it is
+//! full.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
