@@ -1,4 +1,12 @@
 //! Assembles a node from its configuration and runs it.
+//!
+//! This is the only place that wires the parts together; `stack` gives the order of the layers, with the reasons. A
+//! request that can be refused by its head alone is refused before its body is read, and the routes check again
+//! whatever may have changed since. Health probes bypass all limits (`http::class_of`).
+//!
+//! On SIGTERM the node stops accepting connections and closes idle ones. Running requests get
+//! `server.shutdown_grace_secs` to finish, and those that do not are logged. Datagrams that have arrived are written,
+//! and the memtables are flushed. Correctness does not depend on any of this: the process may be killed at any time.
 
 #[cfg(test)]
 mod cost;

@@ -1,4 +1,7 @@
 //! The single table that maps errors to HTTP responses.
+//!
+//! Use 4xx only for a request that can never succeed, because agents drop a batch on it. A request that may succeed
+//! later gets 503 with `Retry-After` and a JSON body, because some agents retry for ever on a body that is not JSON.
 
 use bytes::Bytes;
 use hyper::StatusCode;

@@ -8,6 +8,9 @@
 //! After each call, an entry that some peer has not confirmed is in the ring, in the hint log, or behind a gap that the
 //! peer will be told about. Everything up to the *acknowledged* position is, for each peer, confirmed, in the hint log,
 //! or lost for good.
+//!
+//! The database truncates its WAL only up to the acknowledged position, unless the WAL exceeds its own limits of size
+//! or age. Entries that are lost that way, or to the limits of the hint log, become a gap, which anti-entropy closes.
 
 mod hints;
 mod lag;

@@ -1,4 +1,10 @@
 //! Proposes schema changes to the leader.
+//!
+//! A proposal is repeated until the leader responds; its request id keeps it from being applied twice. The leader
+//! checks the clocks and appends the change to the Raft log, and each node's state machine hands it to its database.
+//! The proposer waits until its own node has applied the change, and for a drop also for the other reachable members. A
+//! node that was away gets the entry, or a snapshot of the schema, when it returns. Points that arrive late for a
+//! dropped database are recognized by their version and discarded.
 
 use std::sync::Arc;
 use std::time::Duration;

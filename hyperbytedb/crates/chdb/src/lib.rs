@@ -3,6 +3,8 @@
 //! A process has one engine, which starts with the first query. Each connection has a thread of its own, as the engine
 //! requires, and answers one query at a time. The batches of a result pass through a bounded channel, so that a slow
 //! reader slows down the query.
+//!
+//! This is the only crate that uses libchdb. Text from users may reach SQL only through `identifier` and `literal`.
 
 mod connection;
 mod error;

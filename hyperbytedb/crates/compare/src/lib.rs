@@ -10,6 +10,8 @@
 //! | `dashboard`, `access_log.rs` | what dashboards ask, and what was asked before |
 //! | `fixed_time.rs` | lets statements end at one instant |
 //! | `examine`, `report` | sends the queries to both servers; the counts and the conclusion |
+//!
+//! Input that cannot be replayed is named in the report, never skipped silently.
 
 pub mod access_log;
 pub mod dashboard;

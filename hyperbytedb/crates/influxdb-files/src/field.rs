@@ -1,4 +1,7 @@
 //! One field of one series: its values from all files and from the log, in the order of time, each time once.
+//!
+//! For duplicate timestamps the last write wins. TSM files are ordered by generation and then by sequence number, and
+//! the write-ahead log is newer than all of them.
 
 use crate::FieldType;
 use crate::block::Points;

@@ -23,6 +23,9 @@
 //!
 //! A shard is read in memory that does not depend on its size, except for its write-ahead log and its tombstones
 //! ([`Shard::read`] says how much they take). Nothing is written, but unpacked files of backups.
+//!
+//! Damage in a file does not end the reading of a shard. It is reported among the rows, with the file, the key, the
+//! offset and the time range. No file content may cause a panic, or a larger allocation than the format can need.
 
 mod backup;
 mod block;

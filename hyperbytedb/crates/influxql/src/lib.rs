@@ -1,5 +1,9 @@
 //! The InfluxQL front end: everything that needs neither a schema nor data.
 //!
+//! This crate does no I/O and depends on no other crate of the workspace. No input may make it panic or overflow the
+//! stack: depth, sizes and counts are bounded, recursion over expressions goes through `deeper`, and the parser is
+//! fuzzed.
+//!
 //! | file | contents |
 //! |---|---|
 //! | `ast.rs` | the syntax tree, with one type for each statement |

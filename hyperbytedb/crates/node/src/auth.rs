@@ -3,6 +3,10 @@
 //! [`Users`] identifies the user by the credentials of a request, [`privileges`] determines the privileges that a
 //! statement requires, and [`authorize`] compares the two. A [`Permit`] repeats that when the statement runs. No
 //! other code makes access decisions.
+//!
+//! No request reaches a service before the authentication layer has recorded its sender. A request without that record
+//! has the identity `Nobody`, which may do nothing. Queries and writes pass the authorization layer; any other code
+//! that reads or writes points must call `may_read` or `may_write`.
 
 mod authorize;
 mod credentials;

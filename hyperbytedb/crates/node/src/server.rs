@@ -4,6 +4,9 @@
 //! `activity` reports a timeout. `heads` parses request heads before the HTTP library does, `connection_limit` bounds
 //! the number of connections, and `tls` holds the current certificates. None of these modules knows the service that
 //! answers the requests.
+//!
+//! The timeouts for an incomplete head, an idle connection and an unread response are enforced here and not in a layer,
+//! because only the connection sees bytes that are not yet a request.
 
 mod accept;
 mod activity;

@@ -1,5 +1,8 @@
 //! The table of statements: their names, their effects and their executors. The match is exhaustive, so a new statement
 //! does not compile without an entry.
+//!
+//! An entry must say correctly whether the statement changes anything, because a read-only request may be abandoned and
+//! run again.
 
 use influxql::ast::Statement;
 

@@ -4,6 +4,8 @@
 //! parts that only InfluxQL has (windows, fill, selectors, transformations, expressions, limits) run here over Arrow
 //! columns, one group at a time. [`encode`] turns the result into bytes. Authentication, concurrency limits and the
 //! delivery of the bytes are up to the caller.
+//!
+//! This crate knows nothing of HTTP or requests, and of the user only what `context::Sees` tells it.
 
 pub mod context;
 pub mod distinct;

@@ -1,4 +1,7 @@
 //! Hooks that show tests when something is written or becomes durable.
+//!
+//! The engine consults the injector before every durable effect and reports every sync to it, so that tests can
+//! simulate a crash at each of these points.
 
 use std::io;
 use std::path::Path;

@@ -1,4 +1,11 @@
 //! The only module that touches data files: their names, writing, reading, removal and lifetime.
+//!
+//! The catalog decides which files exist. A file is written under a temporary name, synced and renamed, its directories
+//! are synced, and only then is it committed to the catalog. A crash in between leaves an orphan (see `orphans`). A
+//! committed file is never modified.
+//!
+//! The transaction that takes a file out of the catalog records it as garbage. The purger removes it from disk when its
+//! last reader has dropped its handle; after a crash, the next start does.
 
 mod checksum;
 mod handle;

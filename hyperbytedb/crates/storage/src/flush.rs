@@ -1,4 +1,11 @@
 //! The flush: writes everything that is in memory at one position of the WAL into files.
+//!
+//! A flush freezes all memtables at one position, merges the runs of each table a few series at a time, and writes
+//! files that are cut by time. One catalog transaction then records the files, the new series and columns, and the
+//! position. Only after that transaction may the WAL be truncated.
+//!
+//! If a file cannot be written, the flush removes the files that it has written so far. The points stay in memory and
+//! in the WAL, the health check reports the error, and the flush is retried.
 
 mod commit;
 mod cut;

@@ -6,6 +6,9 @@
 //! between several values of one point), `engine::recovery` (startup), `ddl` (schema changes and deletes).
 //!
 //! The engine knows nothing of HTTP, gRPC or InfluxQL.
+//!
+//! Its clocks, its access to a bucket and the hooks for fault injection come from an [`Environment`], which tests
+//! replace.
 
 mod anti_entropy;
 pub mod backup;

@@ -1,6 +1,9 @@
 //! Orphaned files: data files that are not in the catalog. A crash between writing and committing a file leaves some; a
 //! catalog that has lost records leaves others, which hold the only copy of their points. A missing record alone is
 //! therefore no reason to remove a file at once.
+//!
+//! Startup removes an orphan only if the WAL confirms that the catalog has lost no transaction. Otherwise it renames
+//! the file and keeps it for three days.
 
 use std::collections::HashSet;
 use std::fs::File;

@@ -1,4 +1,7 @@
 //! The series of one measurement: tag sets by id, and ids by tag set.
+//!
+//! Only `SeriesIndex` changes the inverted tag index, which holds the live series and no others. Lookups by tag must go
+//! through `SeriesIndex::select` and never scan all series keys.
 
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;

@@ -1,4 +1,8 @@
 //! The state that all threads of the engine share.
+//!
+//! Take locks in this order: `Flush::running`, `Retention::running` or a compaction claim; `positions` or
+//! `Inventory::orphans`; `schema`; `series_bounds`; one table; any other lock. ARCHITECTURE.md has the details. No data
+//! file is read or removed under `positions`, because every write waits for that lock.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

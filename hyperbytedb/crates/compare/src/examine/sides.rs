@@ -1,4 +1,5 @@
-//! The two servers, and how they may be asked.
+//! The two servers that are compared. Every request passes through this module, which sends none that writes unless it
+//! names the scratch database.
 
 use std::fmt;
 use std::time::Duration;

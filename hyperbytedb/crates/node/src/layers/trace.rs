@@ -2,6 +2,9 @@
 //!
 //! Spans have level debug: creating one for each request would add a third to the cost of the layers even if nobody
 //! reads them. Log lines therefore identify their request themselves.
+//!
+//! The same rules hold throughout the process. Work that moves to a blocking thread takes its span along. The literals
+//! of a statement never appear in a span, and in log lines only at debug level or finer. Passwords appear nowhere.
 
 use std::task::{Context, Poll};
 use std::time::Instant;

@@ -1,5 +1,8 @@
 //! Metrics for Prometheus. Each name is defined next to the code that updates it. [`table`] lists all of them and is
 //! also the source of `docs/metrics.md`.
+//!
+//! Labels have few values, and none that a client chooses. A scrape must work on an overloaded node, so it takes no
+//! query permit and no thread, and waits only milliseconds for the locks that writes and queries hold.
 
 mod scrape;
 pub mod table;

@@ -5,6 +5,10 @@
 //! This parser and the library must agree on where a body ends. Otherwise a body could be taken for another request
 //! (request smuggling). Any head that is ambiguous is therefore refused and the connection closed (RFC 9112, sections
 //! 2.2, 5.1 and 6.3).
+//!
+//! Bytes that the library refuses in a URL are percent-encoded, and a query string that is too long for it travels
+//! beside the request as a `LongQuery`. A refused head is replaced by a placeholder request, so that its error is sent
+//! in order and passes the same layers as any other response.
 
 mod chunks;
 mod framing;

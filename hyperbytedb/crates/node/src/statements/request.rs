@@ -1,4 +1,11 @@
 //! The execution of one request: runs its statements in order and encodes each result as it arrives.
+//!
+//! Waking another thread can take as long as a short query. A read-only request is therefore tried inline first: for a
+//! millisecond or two on the runtime thread that received it, then for about twenty after that thread has handed off
+//! its other tasks. A request that exceeds both budgets starts again on a query thread.
+//!
+//! As in InfluxDB, the error of a statement is part of a response with status 200. A client that disconnects cancels
+//! its request.
 
 use std::borrow::Cow;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -1,4 +1,7 @@
 //! Chooses the executor of each scan.
+//!
+//! The direct reader is the default. A scan goes to ClickHouse if it returns raw points, covers more than
+//! `FILTERED_ROWS` rows and has a condition on fields, because ClickHouse can skip pages by their bounds.
 
 use super::clickhouse::ClickHouseReader;
 use super::clickhouse::filter::{is_sayable, is_short};

@@ -3,6 +3,9 @@
 //! A rename moves no data. A measurement keeps the name under which it was created, its **stored name**, in the WAL, in
 //! catalog keys, in paths, and between nodes. Entries that were written before a rename therefore need no translation,
 //! whenever and wherever they arrive.
+//!
+//! The keys of tables, tombstones and anti-entropy use stored names too, while everything that users see has current
+//! names. `table::schema` and `write::target` translate between the two.
 
 use std::sync::Arc;
 

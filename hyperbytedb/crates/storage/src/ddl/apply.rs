@@ -1,4 +1,10 @@
 //! One entry point for all schema changes as values, and the changes that a cluster has ordered.
+//!
+//! Every schema change is a `Change` value and goes through `perform`, on a single node as in a cluster. A change that
+//! Raft has ordered is applied exactly once, because the transaction that makes it also records its Raft index.
+//!
+//! Those who wait for an index (`AppliedState::watch`) are notified only after the change is in the in-memory schema.
+//! If they were notified earlier, a replicated entry could find its database missing and be discarded for good.
 
 use crate::catalog::CatalogTransaction;
 use crate::catalog::applied::{Applied, AppliedResult, Refusal};

@@ -6,6 +6,8 @@
 //! loss it is either complete or missing.
 //!
 //! The default column family holds the WAL's own records. A WAL from before segments has its entries there.
+//!
+//! Truncated entries stay on disk until their segment is dropped. docs/sizing.md allows 128 MiB for them.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,8 @@
 //! The positions up to which the WALs of other nodes have been applied here.
+//!
+//! A watermark never claims more than what is durable here, was dropped by a rule, or is recorded as a gap. Watermarks
+//! need no writes of their own: each flush stores them in its catalog transaction, and recovery advances them from the
+//! entries that it replays.
 
 use std::collections::BTreeMap;
 
