@@ -55,7 +55,8 @@ fn sender_of(node: &Node, address: &str) -> Option<proto::v1::Sender> {
 #[must_use]
 pub fn itself(node: &Node) -> PeerStatus {
     let introduction = introduction(node);
-    let raft = node.raft.view.borrow();
+    // A copy, because `node_state` borrows the view again, which deadlocks if a writer waits in between.
+    let raft = node.raft.view.borrow().clone();
     PeerStatus {
         node_id: node.config.cluster.node_id,
         cluster_addr: node.address().to_string(),
