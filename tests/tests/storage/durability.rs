@@ -107,6 +107,26 @@ fn the_log_is_synced_between_a_write_and_its_204() {
 }
 
 #[test]
+fn wal_is_synced_by_interval_although_writes_never_pause() {
+    let sandbox = Sandbox::new()
+        .with("flush", "interval_secs", "3600")
+        .with("wal", "sync", "\"interval\"")
+        .with("wal", "sync_interval_ms", "1000");
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    let wal = sandbox.wal_dir().canonicalize().expect("the WAL");
+    let Some(_strace) = trace("wal_is_synced_by_interval", &sandbox, &node) else {
+        return;
+    };
+    wait::until("three syncs of the WAL", LIMIT, || {
+        node.client().write("d", "m v=1");
+        let lines = lines(&sandbox);
+        let syncs = lines.iter().filter(|line| is_sync(line, &wal, ".log"));
+        (syncs.count() >= 3).then_some(())
+    });
+}
+
+#[test]
 fn files_and_their_names_are_synced_before_the_catalog_has_them() {
     let sandbox = Sandbox::new().with("flush", "interval_secs", "1");
     let node = sandbox.start();

@@ -118,33 +118,33 @@ impl Commit {
 
 /// Commits requests from the channel until it closes.
 pub(crate) fn write_loop(state: &EngineState, commits: &Receiver<Commit>) {
-    let mut unsynced = false;
+    // Counted from the oldest unsynced append, so that steady writes cannot postpone the sync.
+    let mut sync_deadline: Option<Instant> = None;
     let mut last_group = 0;
     loop {
-        let first = match sync_interval(state) {
-            Some(interval) if unsynced => match commits.recv_timeout(interval) {
-                Ok(commit) => Some(commit),
-                Err(RecvTimeoutError::Timeout) => None,
-                Err(RecvTimeoutError::Disconnected) => break,
-            },
-            _ => match commits.recv() {
-                Ok(commit) => Some(commit),
-                Err(_) => break,
-            },
+        if sync_deadline
+            .take_if(|deadline| *deadline <= Instant::now())
+            .is_some()
+            && let Err(error) = state.sync_log()
+        {
+            tracing::error!(%error, "cannot sync the WAL");
+        }
+        let received = match sync_deadline {
+            Some(deadline) => commits.recv_deadline(deadline),
+            None => commits.recv().map_err(RecvTimeoutError::from),
         };
-        match first {
-            Some(first) => {
-                let group = gather(first, commits, last_group);
-                last_group = group.len();
-                let synced = commit_group(state, group);
-                unsynced = !synced && (unsynced || state.config.sync != Sync::Always);
-            }
-            None => {
-                if let Err(error) = state.sync_log() {
-                    tracing::error!(%error, "cannot sync the WAL");
-                }
-                unsynced = false;
-            }
+        let first = match received {
+            Ok(commit) => commit,
+            Err(RecvTimeoutError::Timeout) => continue,
+            Err(RecvTimeoutError::Disconnected) => break,
+        };
+        let group = gather(first, commits, last_group);
+        last_group = group.len();
+        if commit_group(state, group) {
+            sync_deadline = None;
+        } else if sync_deadline.is_none() {
+            sync_deadline =
+                sync_interval(state).and_then(|interval| Instant::now().checked_add(interval));
         }
     }
     if let Err(error) = state.sync_log() {
