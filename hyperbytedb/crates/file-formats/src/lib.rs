@@ -1,7 +1,7 @@
 //! Reads points from files: converts text from any encoding to UTF-8, recognizes formats, and converts CSV to points.
 //!
 //! This crate does not open its input, print, or use the network. It takes bytes and options, and returns line protocol
-//! or typed errors.
+//! or typed errors. Its only other I/O is a temporary file for sorting.
 
 pub mod csv;
 pub mod encoding;
