@@ -65,6 +65,8 @@ pub enum CsvError {
         "line {line}: the row is longer than 16 MiB; look for a quotation mark that is not closed"
     )]
     RowTooLong { line: u64 },
+    #[error("line {line}: the values of #concat are longer than 16 MiB")]
+    ConcatTooLong { line: u64 },
     #[error("the file has no rows with values")]
     Empty,
     #[error("no row can be imported; line {line}: {error}")]

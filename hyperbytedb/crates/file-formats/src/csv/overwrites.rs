@@ -198,6 +198,8 @@ impl Comparison {
     fn add(&mut self, [series, time, line, field, value]: Entry, zone: Zone) {
         if self.point.replace((series, time)) != Some((series, time)) {
             self.fields.clear();
+            // Clearing takes time for the whole capacity, which one very wide point would leave behind.
+            self.fields.shrink_to(1024);
         } else if line != self.line {
             self.counts.merged_rows += 1;
         }

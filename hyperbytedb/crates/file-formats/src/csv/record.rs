@@ -11,7 +11,7 @@ use encoding_rs::WINDOWS_1252;
 use super::{CsvError, Dialect, Source};
 
 /// The maximum size of a record. Without a limit, an unclosed quotation mark would load the rest of the file.
-const RECORD_BYTES_MAX: usize = 16 << 20;
+pub(super) const RECORD_BYTES_MAX: usize = 16 << 20;
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 /// The position of a cell in the text of its record.

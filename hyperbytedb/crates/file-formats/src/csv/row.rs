@@ -2,7 +2,7 @@
 
 use super::error::excerpt;
 use super::number::without_zero_fraction;
-use super::record::Record;
+use super::record::{RECORD_BYTES_MAX, Record};
 use super::series::{Series, hash, parse_tags};
 use super::table::{Column, Role, Table, TemplatePart};
 use super::time::{Zone, period_start};
@@ -82,7 +82,7 @@ impl<'a> RowBuffer<'a> {
 
     /// Derives the series and the time from the record. The outer error concerns the file, the inner one the row.
     pub(super) fn prepare(&mut self) -> Result<Result<(), RowError>, CsvError> {
-        self.compute_cells();
+        self.compute_cells()?;
         let time = self.join_time();
         self.update_series()?;
         if self.series.measurement.is_empty() {
@@ -91,7 +91,7 @@ impl<'a> RowBuffer<'a> {
         Ok(time)
     }
 
-    fn compute_cells(&mut self) {
+    fn compute_cells(&mut self) -> Result<(), CsvError> {
         for &index in &self.computed {
             let (column, cell) = (&self.table.columns[index], self.record.cell(index));
             if cell.is_empty() {
@@ -102,14 +102,26 @@ impl<'a> RowBuffer<'a> {
                 self.record.set(index, &literal);
             }
         }
+        // Templates that repeat each other double the size of a row with each annotation.
+        let mut computed_bytes = 0;
         for (index, parts) in &self.table.templates {
             self.scratch.clear();
-            self.scratch.extend(parts.iter().map(|part| match part {
-                TemplatePart::Text(text) => text.as_str(),
-                TemplatePart::Column(index) => self.record.cell(*index),
-            }));
+            for part in parts {
+                let text = match part {
+                    TemplatePart::Text(text) => text.as_str(),
+                    TemplatePart::Column(index) => self.record.cell(*index),
+                };
+                computed_bytes += text.len();
+                if computed_bytes > RECORD_BYTES_MAX {
+                    return Err(CsvError::ConcatTooLong {
+                        line: self.record.line,
+                    });
+                }
+                self.scratch.push_str(text);
+            }
             self.record.set(*index, &self.scratch);
         }
+        Ok(())
     }
 
     fn join_time(&mut self) -> Result<(), RowError> {

@@ -194,3 +194,12 @@ fn annotation_that_cannot_take_effect_is_refused() {
         "{result:?}"
     );
 }
+
+#[test]
+fn concatenations_that_double_each_other_are_refused() {
+    let concat = |n: u32| format!("#concat string,c{},${{c{n}}}${{c{n}}}\n", n + 1);
+    let annotations: String = (0..25).map(concat).collect();
+    let text = format!("{annotations}c0|string,t|time\nx,1\n");
+    let error = import_bytes(text.as_bytes(), None, &options("")).err();
+    assert!(matches!(error, Some(CsvError::ConcatTooLong { line: 27 })));
+}
