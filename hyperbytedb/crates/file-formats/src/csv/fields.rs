@@ -143,8 +143,16 @@ impl Field {
         contrary.or(unsupported.filter(|_| !self.has_certain_groups))
     }
 
+    /// A number among whole ones whose separator could mean the other thing, with its meaning by this decimal separator.
+    pub(super) fn inferred_separator(&self, mark: DecimalMark) -> Option<(&Cell, &'static str)> {
+        let is_unproven = self.integer.is_some() && self.requires.any().is_none();
+        let decimal = self.ambiguous.get(mark).filter(|_| is_unproven);
+        let grouped = self.grouped_number(mark).map(|cell| (cell, "thousands"));
+        grouped.or(decimal.map(|cell| (cell, "decimals")))
+    }
+
     /// A number such as `1,234` whose separator is dropped with this decimal separator.
-    pub(super) fn grouped_number(&self, mark: DecimalMark) -> Option<&Cell> {
+    fn grouped_number(&self, mark: DecimalMark) -> Option<&Cell> {
         self.ambiguous
             .get(mark.opposite())
             .filter(|_| !self.has_certain_groups)

@@ -106,20 +106,20 @@ impl Plan {
         title
             .into_iter()
             .chain(self.survey.notes.0.iter().cloned())
-            .chain(self.thousands_note())
+            .chain(self.separator_note())
             .collect()
     }
 
     /// A wrong guess here is off by a factor of 1,000, so the user should see the reading.
-    fn thousands_note(&self) -> Option<String> {
+    fn separator_note(&self) -> Option<String> {
         let mut fields = self
             .survey
             .fields
             .numeric()
             .filter(|_| self.options.decimal.is_none());
         fields.find_map(|field| {
-            let cell = field.grouped_number(self.notation.mark)?;
-            Some(format!("column {:?}: the separator in {cell} is read as marking thousands; --decimal changes that", field.name))
+            let (cell, meaning) = field.inferred_separator(self.notation.mark)?;
+            Some(format!("column {:?}: the separator in {cell} is read as marking {meaning}; --decimal changes that", field.name))
         })
     }
 

@@ -152,16 +152,11 @@ impl Converter<'_> {
         let unreadable = || RowError::Time(excerpt(row.time()));
         match survey.times.parse(row) {
             Ok(Instant::Exact(time)) => Ok(time),
-            Ok(Instant::Repeated {
-                earlier,
-                later,
-                day,
-            }) => {
-                let by_order =
-                    survey
-                        .timeline
-                        .repeated_hours
-                        .occurrence(row.sequence(), day, row.record.line);
+            Ok(Instant::Repeated { earlier, later, .. }) => {
+                let by_order = survey
+                    .timeline
+                    .repeated_hours
+                    .occurrence(row.sequence(), row.record.line);
                 match by_order
                     .or(self.plan.options.ambiguous_time)
                     .ok_or_else(unreadable)?

@@ -164,7 +164,12 @@ impl<'a> RowReader<'a> {
             .time
             .first()
             .filter(|index| **index < self.row.table.width);
-        if !self.expects_header && time.is_some_and(|index| resembles_time(record.cell(*index))) {
+        // The name of a column may have digits too, as in `Time (UTC+0100)` or `time|dateTime:2006-01-02`.
+        let has_time = |index: &usize| {
+            let cell = record.cell(*index);
+            resembles_time(cell) && !cell.contains('|') && self.state.header[*index] != cell
+        };
+        if !self.expects_header && time.is_some_and(has_time) {
             return Ok(false);
         }
         let cells = || record.cells().take(record.width()).map(str::trim);

@@ -107,6 +107,15 @@ impl NumberFormat {
         };
         let mut separators = separators.chars();
         let (mark, ignored) = (separators.next().unwrap_or('.'), separators.as_str());
+        // With `double:,.`, dropping the point of `21.5` would give 215.
+        let whole = text.split(mark).next().unwrap_or_default();
+        let last_group =
+            whole.rsplit_once(|letter| matches!(letter, '.' | ',') && ignored.contains(letter));
+        if last_group
+            .is_some_and(|(_, group)| group.bytes().take_while(u8::is_ascii_digit).count() != 3)
+        {
+            return Err("a number in the format of its column");
+        }
         let mut plain = String::with_capacity(text.len());
         for letter in text.chars().filter(|letter| !ignored.contains(*letter)) {
             match letter {

@@ -203,3 +203,25 @@ fn concatenations_that_double_each_other_are_refused() {
     let error = import_bytes(text.as_bytes(), None, &options("")).err();
     assert!(matches!(error, Some(CsvError::ConcatTooLong { line: 27 })));
 }
+
+#[test]
+fn second_typed_header_with_a_layout_names_the_rows_below_it() {
+    let text = "a|double,b|double,t|dateTime:2006-01-02 15\n1,2,2026-01-31 12\n\
+        b|double,a|double,t|dateTime:2006-01-02 15\n3,4,2026-01-31 13\n";
+    assert_eq!(
+        convert(text),
+        format!("m a=1,b=2 {NOON}\nm b=3,a=4 {}\n", NOON + HOUR)
+    );
+}
+
+#[test]
+fn number_that_contradicts_its_declared_format_is_rejected() {
+    let result = import(
+        "sep=;\nv|double:,.;t|time\n21.5;1\n1.021,5;2\n",
+        &options(""),
+    );
+    assert_eq!(
+        (result.lines.as_str(), result.rejected.len()),
+        ("m v=1021.5 2\n", 1)
+    );
+}

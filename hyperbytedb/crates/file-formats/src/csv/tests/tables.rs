@@ -317,3 +317,12 @@ fn missing_marker_matches_its_number_and_is_counted_in_tags() {
         (format!("m b=1 {NOON}\n"), 2)
     );
 }
+
+#[test]
+fn separator_that_another_column_decides_gets_a_note() {
+    for (other, meaning) in [("1,5", "decimals"), ("1.5", "thousands")] {
+        let text = format!("time;v;w\n2026-01-30;1,234;{other}\n2026-01-31;987;\n");
+        let notes = import(&text, &options("")).notes;
+        assert!(notes[0].contains(meaning), "{notes:?}");
+    }
+}

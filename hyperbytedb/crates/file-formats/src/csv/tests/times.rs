@@ -72,6 +72,14 @@ fn every_part_of_a_pattern_takes_effect() {
         ("%Y-%m-%d %H:%M %Z", "2026-01-31 12:00 GMT", NOON),
         ("%Y-%m-%d %H:%M%z", "2026-01-31 06:00-06:00", NOON),
         ("%Y-%j %H", "2026-031 12", NOON),
+        ("%Y %j %H%M", "2026 31 100", NOON - 11 * HOUR),
+        ("%Y %j %H%M", "2026 31 30", NOON - 23 * HOUR / 2),
+        ("%Y%m%d%H%M", "2026 1 31 12 0", NOON),
+        (
+            "yyyy-MM-dd HHmmss",
+            "2026-01-31 10005",
+            NOON - 11 * HOUR + 5 * SECOND,
+        ),
         ("%Y", "2026", NOON - 30 * DAY - 12 * HOUR),
         ("%Y-%m", "2026-02", NOON + 12 * HOUR),
         ("%b-%y", "Feb-26", NOON + 12 * HOUR),
@@ -155,6 +163,12 @@ fn time_with_several_readings_is_refused() {
         (&["100", "40000"], "", "same format"),
         (&["2026-01-31-05"], "", "--time-format"),
         (&["soon"], "", "--time-format"),
+        (&["2026115"], "time-format %Y%m%d", "cannot read"),
+        (
+            &["29.01.2026 08:00-12:00", "30.01.2026 09:00-12:00"],
+            "",
+            "--period-start",
+        ),
         (&["2026-01-31"], "time-format dmy", "cannot read"),
         (&["2026-01-31 06:00-06:15"], "", "--period-start"),
         (
@@ -239,6 +253,9 @@ fn repeated_hour_follows_the_order_of_rows_or_is_refused() {
     );
     for clock in [
         &["01:00", "02:00", "03:00"][..],
+        &[
+            "01:30", "02:00", "02:30", "03:00", "01:30", "02:00", "02:30", "03:00",
+        ],
         &["01:45", "02:00", "02:15", "02:15", "02:30", "03:00"],
         &["01:00", "02:00", "02:00", "03:00", "03:00", "04:00"],
         &["01:30", "02:00", "02:00", "02:30", "02:30", "03:00"],
@@ -270,11 +287,14 @@ fn zone_and_half_of_day_in_the_text_take_precedence() {
             [NOON]
         );
     }
+    let hours: Vec<String> = (7..19)
+        .map(|hour| format!("2026-01-31 {hour}:00-05:00"))
+        .collect();
     assert_eq!(
         read(
-            &["2026-01-31 07:00-05:00", "2026-01-31 08:00-05:00"],
+            &hours.iter().map(String::as_str).collect::<Vec<_>>(),
             berlin
-        ),
+        )[..2],
         [NOON, NOON + HOUR]
     );
     assert_eq!(

@@ -134,12 +134,28 @@ impl Pattern {
     pub fn parse<'a>(&self, text: &'a str) -> Option<LocalTime<'a>> {
         let mut parsed = Parsed::new();
         let mut scanner = Scanner(text);
+        let mut items = self.0.as_slice();
         let (mut ends_day, mut suffix) = (false, None);
-        for item in &self.0 {
+        while let [item, rest @ ..] = items {
+            let follows_digit = text[..text.len() - scanner.0.len()]
+                .ends_with(|letter: char| letter.is_ascii_digit());
+            let digits = scanner.0.bytes().take_while(u8::is_ascii_digit).count();
+            // In `2026115` the digits could be divided in several ways.
+            if follows_digit
+                && digits == 1
+                && matches!(item, Item::Numeric(part, _) if is_zero_padded(part))
+            {
+                return None;
+            }
+            items = rest;
             match item {
                 Item::Numeric(Numeric::Hour, _) => {
                     scanner.0 = scanner.0.trim_start();
-                    let hour = scanner.two_digits()?;
+                    let hour = if follows_digit && digits > 0 {
+                        scanner.two_digits()?
+                    } else {
+                        parse_hour(&mut scanner, &mut items, &mut parsed)?
+                    };
                     ends_day = hour == 24;
                     parsed
                         .set_hour(if ends_day { 0 } else { hour.into() })
@@ -193,6 +209,48 @@ impl Pattern {
         let is_utc = matches!(self.0.last()?, Item::OwnedLiteral(text) if matches!(&**text, "Z" | "UTC" | "GMT"));
         is_utc.then_some(ZoneSuffix::Zone(Zone::UTC))
     }
+}
+
+fn is_zero_padded(part: &Numeric) -> bool {
+    use Numeric::{Day, Hour, Hour12, Minute, Month, Second, YearMod100};
+    matches!(
+        part,
+        YearMod100 | Month | Day | Hour | Hour12 | Minute | Second
+    )
+}
+
+/// Parses an hour that starts a run of digits. For `%H%M` and `%H%M%S` it also consumes the items after it, because
+/// loggers and spreadsheets drop leading zeros there: `115` is 01:15, and `30` is 00:30.
+fn parse_hour(
+    scanner: &mut Scanner<'_>,
+    items: &mut &[Item<'static>],
+    parsed: &mut Parsed,
+) -> Option<u32> {
+    let is_part = |(item, part): &(&Item<'_>, Numeric)| matches!(item, Item::Numeric(found, _) if found == part);
+    let parts = items
+        .iter()
+        .zip([Numeric::Minute, Numeric::Second])
+        .take_while(is_part)
+        .count();
+    let mut after = Scanner(scanner.0);
+    let digits = after.take_while(|byte| byte.is_ascii_digit());
+    // The parts may be columns of their own, which are joined by spaces.
+    let is_separate = digits.len() <= 2
+        && after
+            .0
+            .trim_start()
+            .starts_with(|letter: char| letter.is_ascii_digit());
+    if parts == 0 || is_separate || digits.len() > 2 + 2 * parts {
+        return scanner.two_digits();
+    }
+    let mut clock: u32 = digits.parse().ok()?;
+    if parts == 2 {
+        parsed.set_second((clock % 100).into()).ok()?;
+        clock /= 100;
+    }
+    parsed.set_minute((clock % 100).into()).ok()?;
+    (*scanner, *items) = (after, &items[parts..]);
+    Some(clock / 100)
 }
 
 /// The date, or the first day if only a year, a quarter, a month or an ISO week is given.

@@ -3,6 +3,9 @@
 use super::date::Scanner;
 use crate::csv::error::Cell;
 
+/// A few shifts may well end at the same time.
+const OFFSET_VOTES_MIN: i64 = 8;
+
 /// Tells a column of periods from one of times with offsets. An offset stays when the time changes, and the end of a
 /// period does not.
 #[derive(Default)]
@@ -30,7 +33,7 @@ impl PeriodDetector {
 
     /// An example, if the times may be periods.
     pub(super) fn finish(self) -> Option<Cell> {
-        self.first.filter(|_| self.offset_votes <= 0)
+        self.first.filter(|_| self.offset_votes < OFFSET_VOTES_MIN)
     }
 }
 

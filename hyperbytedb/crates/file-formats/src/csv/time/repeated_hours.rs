@@ -7,7 +7,7 @@
 //! Hourly rows have the same time twice instead of a step. That only counts in a series without other duplicates.
 
 use std::cmp::Ordering;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use foldhash::fast::RandomState;
 
@@ -24,12 +24,15 @@ pub enum Occurrence {
 }
 
 /// The direction of the times in a series.
+#[derive(Default)]
 struct Trend {
-    last: i64,
+    last: Option<i64>,
     rises: u64,
     falls: u64,
     /// True if two successive rows outside of repeated hours have the same time.
     has_duplicates: bool,
+    /// The local day and the first line of the repeated hour that the last row was in.
+    current_hour: Option<(i32, u64)>,
 }
 
 /// The steps of one kind between successive rows.
@@ -46,10 +49,9 @@ impl Steps {
     }
 }
 
-/// The rows of one series in one repeated hour.
+/// Successive rows of one series in one repeated hour. A later block of the file that has the hour again is another one.
+#[derive(Default)]
 struct RepeatedHour {
-    first_line: u64,
-    last: i64,
     rises: Steps,
     falls: Steps,
     duplicates: Steps,
@@ -59,56 +61,49 @@ struct RepeatedHour {
 #[derive(Default)]
 pub struct RepeatedHours {
     trends: HashMap<u64, Trend, RandomState>,
-    hours: HashMap<(u64, i32), RepeatedHour, RandomState>,
+    /// By series and first line.
+    hours: BTreeMap<(u64, u64), RepeatedHour>,
     first_untracked_line: Option<u64>,
 }
 
 impl RepeatedHours {
     pub fn observe(&mut self, series: u64, line: u64, instant: Instant) {
-        let last = instant.earliest();
-        if let Some(trend) = self.trends.get_mut(&series) {
-            trend.rises += u64::from(last > trend.last);
-            trend.falls += u64::from(last < trend.last);
-            trend.has_duplicates |= instant == Instant::Exact(trend.last);
-            trend.last = last;
-        } else if self.trends.len() < ENTRIES_MAX {
-            self.trends.insert(
-                series,
-                Trend {
-                    last,
-                    rises: 0,
-                    falls: 0,
-                    has_duplicates: false,
-                },
-            );
+        let time = instant.earliest();
+        let is_repeated = matches!(instant, Instant::Repeated { .. });
+        let is_full = self.trends.len().max(self.hours.len()) >= ENTRIES_MAX;
+        if is_full && is_repeated {
+            self.first_untracked_line.get_or_insert(line);
         }
+        if is_full && (is_repeated || !self.trends.contains_key(&series)) {
+            return;
+        }
+        let trend = self.trends.entry(series).or_default();
+        let step = trend.last.replace(time).map(|last| time.cmp(&last));
+        trend.rises += u64::from(step == Some(Ordering::Greater));
+        trend.falls += u64::from(step == Some(Ordering::Less));
         let Instant::Repeated { day, .. } = instant else {
+            trend.has_duplicates |= step == Some(Ordering::Equal);
+            trend.current_hour = None;
             return;
         };
-        if let Some(hour) = self.hours.get_mut(&(series, day)) {
-            match last.cmp(&hour.last) {
-                Ordering::Greater => hour.rises.record(line),
-                Ordering::Less => hour.falls.record(line),
-                Ordering::Equal => hour.duplicates.record(line),
-            }
-            hour.last = last;
-        } else if self.hours.len() < ENTRIES_MAX {
-            let hour = RepeatedHour {
-                first_line: line,
-                last,
-                rises: Steps::default(),
-                falls: Steps::default(),
-                duplicates: Steps::default(),
-            };
-            self.hours.insert((series, day), hour);
-        } else {
-            self.first_untracked_line.get_or_insert(line);
+        let continued = trend.current_hour.filter(|(current, _)| *current == day);
+        let (_, first_line) = *trend.current_hour.insert(continued.unwrap_or((day, line)));
+        let hour = self.hours.entry((series, first_line)).or_default();
+        match step.filter(|_| continued.is_some()) {
+            Some(Ordering::Greater) => hour.rises.record(line),
+            Some(Ordering::Less) => hour.falls.record(line),
+            Some(Ordering::Equal) => hour.duplicates.record(line),
+            None => {}
         }
     }
 
     /// The occurrence that a row of a repeated hour means; `None` if the order does not show it.
-    pub fn occurrence(&self, series: u64, day: i32, line: u64) -> Option<Occurrence> {
-        let (trend, hour) = (self.trends.get(&series)?, self.hours.get(&(series, day))?);
+    pub fn occurrence(&self, series: u64, line: u64) -> Option<Occurrence> {
+        let is_tracked = self
+            .first_untracked_line
+            .is_none_or(|untracked| line < untracked);
+        let trend = self.trends.get(&series).filter(|_| is_tracked)?;
+        let (_, hour) = self.hours.range((series, 0)..=(series, line)).next_back()?;
         // A few rows out of order, such as this very step, do not hide the direction. Shuffled rows have none.
         if trend.rises.abs_diff(trend.falls) * 4 <= trend.rises + trend.falls {
             return None;
@@ -132,11 +127,12 @@ impl RepeatedHours {
 
     /// The first line whose occurrence the order does not show.
     pub fn first_unresolved_line(&self) -> Option<u64> {
-        let hours = self.hours.iter();
-        let unresolved =
-            hours.filter(|((series, day), _)| self.occurrence(*series, *day, 0).is_none());
+        let unresolved = self
+            .hours
+            .keys()
+            .filter(|(series, line)| self.occurrence(*series, *line).is_none());
         unresolved
-            .map(|(_, hour)| hour.first_line)
+            .map(|(_, line)| *line)
             .chain(self.first_untracked_line)
             .min()
     }
