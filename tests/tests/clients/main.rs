@@ -2,13 +2,8 @@
 //! published version. Otherwise, they replay the requests in the client's source and check the responses as the source
 //! does.
 
-// Clippy allows `unwrap` in tests, but not in their helpers.
-#![allow(clippy::unwrap_used)]
-
 mod chronograf;
 mod collectd;
-mod columnar;
-mod console;
 mod curl;
 mod grafana;
 mod heapster;

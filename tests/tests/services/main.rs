@@ -1,9 +1,12 @@
-//! What a node runs beside requests: continuous queries, subscriptions, metrics and traces.
+//! Features that need other programs to test: the console, continuous queries, subscriptions, metrics, traces and
+//! MessagePack writes.
 
 // Clippy allows `unwrap` in tests, but not in their helpers.
 #![allow(clippy::unwrap_used)]
 
 mod backfill;
+mod columnar;
+mod console;
 mod continuous_queries;
 mod metrics;
 mod observability;
