@@ -33,8 +33,8 @@ test: ## all tests, with real clients, containers and crashes; needs root
 	cargo test --release --workspace
 	COMPAT_ONLY=fuzz scripts/compat
 
-test-quick: build ## unit, storage engine and API tests; needs neither root nor Docker
-	cargo test --release --workspace --lib --test engine --test layout --test api
+test-quick: build ## unit and API tests; needs neither root nor Docker
+	cargo test --release --workspace --lib --test layout --test api
 
 check: ## formatting, lints, documentation and licences
 	@scripts/setup checks
