@@ -40,6 +40,19 @@ pub(super) fn storage_error(error: StorageError) -> HttpError {
     HttpError::Write(WriteError::Storage(error))
 }
 
+/// Fails if the database does not exist, or lacks the policy if one is given.
+pub(super) fn check_exists(
+    engine: &Engine,
+    database: &str,
+    policy: Option<&str>,
+) -> Result<(), HttpError> {
+    let known = engine.with_schema(|schema| {
+        let database = schema.database(database)?;
+        policy.map_or(Ok(()), |name| database.policy(Some(name)).map(|_| ()))
+    });
+    known.map_err(storage_error)
+}
+
 /// The backups in progress.
 #[derive(Clone, Default)]
 pub struct Backups(Arc<Mutex<HashMap<String, Held>>>);
@@ -168,11 +181,7 @@ pub fn export(engine: &Arc<Engine>, request: &Received) -> Result<Answer, HttpEr
     let format = request.parameters.get("format").unwrap_or("lines");
     // A copy asks for the days of a dropped policy, and is told that they have no points.
     let policy = asked.policy.as_deref().filter(|_| format != "parquet");
-    let known = engine.with_schema(|schema| {
-        let database = schema.database(&asked.database)?;
-        policy.map_or(Ok(()), |name| database.policy(Some(name)).map(|_| ()))
-    });
-    known.map_err(storage_error)?;
+    check_exists(engine, &asked.database, policy)?;
     if asked.time.0 > asked.time.1 {
         return Err(HttpError::Parameter("start: is after end".to_string()));
     }
@@ -215,8 +224,7 @@ pub fn export(engine: &Arc<Engine>, request: &Received) -> Result<Answer, HttpEr
 /// When the database does not exist, or a parameter is invalid.
 pub fn digest(engine: &Arc<Engine>, request: &Received) -> Result<Answer, HttpError> {
     let asked = asked(&request.parameters)?;
-    let known = engine.with_schema(|schema| schema.database(&asked.database).map(|_| ()));
-    known.map_err(storage_error)?;
+    check_exists(engine, &asked.database, None)?;
     let each = match request.parameters.get("by").unwrap_or("measurement") {
         "measurement" => Each::Measurement,
         "field" => Each::Field,
@@ -254,13 +262,10 @@ fn export_parquet(
             return Err(HttpError::Parameter(message));
         }
     };
-    let context = match parameters.get("partitioned").unwrap_or("false") {
-        "false" => FileContext::Standalone,
-        "true" => FileContext::Partitioned,
-        other => {
-            let message = format!("partitioned: {other:?} is neither true nor false");
-            return Err(HttpError::Parameter(message));
-        }
+    let context = if parameters.flag("partitioned")? {
+        FileContext::Partitioned
+    } else {
+        FileContext::Standalone
     };
     let name = TableName {
         database: asked.database,

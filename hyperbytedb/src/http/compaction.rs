@@ -12,6 +12,7 @@ use storage::{Engine, StorageError, Table};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use super::Answer;
+use super::backup::check_exists;
 use super::error::HttpError;
 use super::ping;
 use super::request::Received;
@@ -90,12 +91,7 @@ impl Compactions {
             return Ok(usage(engine));
         }
         if let Some(database) = &wanted.db {
-            let known = engine.with_schema(|schema| {
-                let database = schema.database(database)?;
-                let policy = wanted.rp.as_deref().map(|name| database.policy(Some(name)));
-                policy.transpose().map(|_| ())
-            });
-            known.map_err(|error| HttpError::Write(WriteError::Storage(error)))?;
+            check_exists(engine, database, wanted.rp.as_deref())?;
         }
         let is_wanted = wanted.filter()?;
         let wait = Duration::from_secs(wanted.wait_secs).min(WAIT_MAX);
