@@ -325,10 +325,10 @@ fn a_disk_that_fills_up_while_the_bucket_is_away_takes_writes_again_after_it() {
         }
         reply
     };
-    let refused = wait::until("a full disk", LIMIT, || {
-        Some(write()).filter(|reply| reply.status == 503)
+    // A slow flush also causes 503, before the disk is full.
+    wait::until("a rejection that names the full disk", LIMIT, || {
+        Some(write()).filter(|reply| reply.status == 503 && reply.text().contains("small/data"))
     });
-    assert!(refused.text().contains("small/data"), "{}", refused.text());
     proxy.be_away(false);
     wait::until("room again", LIMIT, || {
         (write().status == 204).then_some(())

@@ -62,7 +62,7 @@ impl Disks {
         if looked.at.is_some_and(is_recent) {
             return looked.full.clone();
         }
-        let full = self.look();
+        let full = self.check_now();
         match (&looked.full, &full) {
             (None, Some(full)) => tracing::error!("{full}"),
             (Some(_), None) => tracing::info!("enough free disk space again: accepting writes"),
@@ -89,7 +89,8 @@ impl Disks {
         })
     }
 
-    fn look(&self) -> Option<DiskFull> {
+    /// Like [`Self::full`], but ignores the cached measurement.
+    pub fn check_now(&self) -> Option<DiskFull> {
         self.below(self.free_bytes_min)
     }
 

@@ -21,7 +21,7 @@ use crate::table::Table;
 use crate::wal::{Gap, LogPosition, decode_entry};
 use crate::worker::apart;
 use crate::write::admit::admit_rows;
-use crate::write::pressure::wait_for_room;
+use crate::write::pressure::wait_for_capacity;
 use crate::write::validate::Rejected;
 
 /// Hours after the cutoff that are not compared for measurements with limited retention, since nodes remove expired
@@ -155,15 +155,7 @@ impl Engine {
     /// # Errors
     /// When an entry is damaged, memory or a disk is full, or the WAL cannot be written. Nothing is stored then.
     pub async fn merge_rows(&self, entries: Vec<Bytes>) -> Result<usize> {
-        if let Some(full) = self.disk_full() {
-            return Err(full.into());
-        }
-        if !wait_for_room(&self.state).await {
-            return Err(StorageError::WriteBufferFull {
-                bytes: self.unflushed_bytes(),
-                limit: self.state.config.cache_bytes_max,
-            });
-        }
+        wait_for_capacity(&self.state).await?;
         let mut pending = Vec::with_capacity(entries.len());
         for bytes in entries {
             let entry = decode_entry(&bytes).map_err(|message| StorageError::DamagedEntry {

@@ -13,7 +13,7 @@ use crate::state::EngineState;
 use crate::wal::{Entry, Gap, LogPosition, as_replicated, decode_entry};
 use crate::write::admit::{admit_copy, marker};
 use crate::write::group_commit::Pending;
-use crate::write::pressure::wait_for_room;
+use crate::write::pressure::wait_for_capacity;
 use crate::write::validate::Rejected;
 
 /// The time that entries wait for the schema change that they need.
@@ -91,16 +91,7 @@ impl Engine {
                 dropped: None,
             });
         }
-        if let Some(full) = self.disk_full() {
-            return Err(full.into());
-        }
-        if !wait_for_room(&self.state).await {
-            crate::metrics::write_refused();
-            return Err(StorageError::WriteBufferFull {
-                bytes: self.unflushed_bytes(),
-                limit: self.state.config.cache_bytes_max,
-            });
-        }
+        wait_for_capacity(&self.state).await?;
         let entries = decode_all(&request, watermark)?;
         let schema = entries
             .iter()

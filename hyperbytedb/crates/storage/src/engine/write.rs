@@ -10,7 +10,7 @@ use crate::error::{Result, StorageError};
 use crate::wal::Origin;
 use crate::write::admit::{Admitted, admit};
 use crate::write::group_commit::{Commit, Pending, WriteReport};
-use crate::write::pressure::wait_for_room;
+use crate::write::pressure::wait_for_capacity;
 use crate::write::target::{MigratedWrite, OldNames, Target};
 use crate::write::validate::Rejected;
 
@@ -56,16 +56,7 @@ impl Engine {
     /// When the database or policy does not exist, memory or a disk is full, or the WAL cannot be written. Nothing is
     /// stored then.
     pub async fn write(&self, request: WriteRequest) -> Result<WriteReport> {
-        if let Some(full) = self.disk_full() {
-            return Err(full.into());
-        }
-        if !wait_for_room(&self.state).await {
-            crate::metrics::write_refused();
-            return Err(StorageError::WriteBufferFull {
-                bytes: self.unflushed_bytes(),
-                limit: self.state.config.cache_bytes_max,
-            });
-        }
+        wait_for_capacity(&self.state).await?;
         let WriteRequest {
             database,
             policy,

@@ -2,10 +2,33 @@
 
 use std::sync::atomic::Ordering;
 
+use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 
+/// Waits until the memtables and the disks can take another write.
+///
+/// # Errors
+/// When a disk is nearly full, or the memtables are still full after `write_wait`.
+pub(crate) async fn wait_for_capacity(state: &EngineState) -> Result<()> {
+    if let Some(full) = state.disks.full() {
+        return Err(full.into());
+    }
+    if wait_for_memory(state).await {
+        return Ok(());
+    }
+    crate::metrics::write_refused();
+    // The disk may have filled up since it was measured. Then it is the cause, and the flush cannot catch up.
+    Err(match state.disks.check_now() {
+        Some(full) => full.into(),
+        None => StorageError::WriteBufferFull {
+            bytes: state.flush.unflushed_bytes.load(Ordering::Relaxed),
+            limit: state.config.cache_bytes_max,
+        },
+    })
+}
+
 /// Waits until flushes have made room, at most for `write_wait`. Returns true if there is room.
-pub(crate) async fn wait_for_room(state: &EngineState) -> bool {
+async fn wait_for_memory(state: &EngineState) -> bool {
     let began = state.monotonic.now();
     loop {
         let flushed = state.flush.done.notified();

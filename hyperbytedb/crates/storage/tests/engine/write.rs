@@ -221,6 +221,28 @@ fn full_memory_refuses_with_the_text_that_clients_retry_on() {
 }
 
 #[test]
+fn full_memory_reports_disk_that_filled_since_last_check() {
+    let directory = tempfile::tempdir().unwrap();
+    let (target, link) = (directory.path().join("disk"), directory.path().join("link"));
+    std::fs::create_dir(&target).unwrap();
+    std::os::unix::fs::symlink(&target, &link).unwrap();
+    let engine = open(directory.path(), |config| {
+        config.data_dir = link.clone();
+        config.disk_free_bytes_min = 1;
+        config.cache_bytes_max = 1;
+        config.flush_bytes = usize::MAX;
+        config.write_wait = std::time::Duration::ZERO;
+    });
+    write(&engine, batch("cpu", &[("a", 1, &[("v", Value::Int(1))])]));
+    // `/proc` has no free space. Only the disk check follows the link; the engine resolved it when it opened.
+    std::fs::remove_file(&link).unwrap();
+    std::os::unix::fs::symlink("/proc", &link).unwrap();
+    let next = batch("cpu", &[("a", 2, &[("v", Value::Int(1))])]);
+    let error = write_from(&engine, next, Origin::Local).unwrap_err();
+    assert!(error.to_string().contains("disk_min_free_mb"), "{error}");
+}
+
+#[test]
 fn a_damaged_or_missing_file_is_named_and_hides_nothing_else() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |_| ());
