@@ -15,7 +15,7 @@ fn sources() -> String {
         "hyperbytedb",
         "replicator",
         "proto",
-        "certificates",
+        "crates",
         "observability",
     ] {
         for file in files_below(&process_tests::beside("..").join(name), ".rs") {
