@@ -20,24 +20,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use chdb::{ChdbError, Pool};
+use daemon::worker::Workers;
 use hyper::body::Body;
 use hyper::http::Extensions;
 use hyper::{HeaderMap, Request, Response, StatusCode, Version};
-use parking_lot::Mutex;
-use query::read::{ChoosingReader, ClickHouseReader, DirectReader, Executor};
-use query::schema::EngineSchema;
-use storage::{Change, Engine, Environment, Remote, StorageError};
-use tokio::sync::oneshot;
-use tokio::task::JoinHandle;
-use tower::{BoxError, Layer, Service, ServiceBuilder};
-use tower_http::CompressionLevel;
-use tower_http::compression::CompressionLayer;
-use tower_http::compression::predicate::{Predicate, SizeAbove};
-
-use crate::http::{
-    Backends, Backups, COMPRESSED_BYTES_MIN, COMPRESSION_LEVEL, Compactions, Format, HttpError,
-    HttpGate, HttpOriginGuard, HttpService, RescueLayer, Routes, class_of, label_of,
-};
 use node::auth::Users;
 use node::config::Config;
 use node::continuous::{self, Backfills, ContinuousList, ContinuousQueries};
@@ -58,8 +44,22 @@ use node::statements::{QueryLimits, QueryParts, QueryService};
 use node::subscriber::{self, Delivery, Subscriber};
 use node::summary::Statements;
 use node::udp;
-use node::worker::Workers;
 use node::write::WriteService;
+use parking_lot::Mutex;
+use query::read::{ChoosingReader, ClickHouseReader, DirectReader, Executor};
+use query::schema::EngineSchema;
+use storage::{Change, Engine, Environment, Remote, StorageError};
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+use tower::{BoxError, Layer, Service, ServiceBuilder};
+use tower_http::CompressionLevel;
+use tower_http::compression::CompressionLayer;
+use tower_http::compression::predicate::{Predicate, SizeAbove};
+
+use crate::http::{
+    Backends, Backups, COMPRESSED_BYTES_MIN, COMPRESSION_LEVEL, Compactions, Format, HttpError,
+    HttpGate, HttpOriginGuard, HttpService, RescueLayer, Routes, class_of, label_of,
+};
 
 /// The number of unfinished requests that a shutdown logs.
 const NAMED_MAX: usize = 20;
@@ -188,8 +188,8 @@ impl App {
     /// Serves requests until a signal to stop arrives, then finishes the running requests and flushes.
     pub async fn run(self) {
         tracing::info!("listening on {}", self.server.url());
-        observability::supervisor::tell_ready();
-        let stop = observability::shutdown::signalled();
+        daemon::supervisor::tell_ready();
+        let stop = daemon::shutdown::signalled();
         let draining = self.server.run(self.http, stop).await;
         self.workers.stop().await;
         tracing::info!("stopping: finishing requests");

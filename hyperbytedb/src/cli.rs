@@ -8,8 +8,6 @@ use clap::error::{ContextKind, ContextValue};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
-
-use crate::app::{App, AppError};
 use commands::compact::Compact;
 use commands::inspect::Inspect;
 use commands::output::{MISCONFIGURED, ended, fail, print, print_json};
@@ -17,9 +15,11 @@ use commands::{
     backup, check, cluster, compact, convert, demo, doctor, export, files, health, import, inspect,
     manual, migrate, query, restore,
 };
+use daemon::private_files::{keep_private, make_private};
 use node::config::{self, Config};
-use observability::private_files::{keep_private, make_private};
 use observability::secrets::redact_url;
+
+use crate::app::{App, AppError};
 
 /// The time to wait for the threads of abandoned requests before the process exits.
 const LEAVE: Duration = Duration::from_secs(1);

@@ -1,10 +1,7 @@
-//! Shared parts of both processes: logs, traces, signals, private files and redaction.
+//! Logs and traces of both processes, and the redaction of credentials in them.
 
 mod fields;
 mod otlp;
 mod otlp_export;
-pub mod private_files;
 pub mod secrets;
-pub mod shutdown;
-pub mod supervisor;
 pub mod tracing;

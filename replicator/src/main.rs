@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Parser;
-use observability::private_files::{keep_private, make_private};
+use daemon::private_files::{keep_private, make_private};
 use replicator::app::{self, App, Environment};
 use replicator::config::{self, Config};
 
@@ -74,7 +74,7 @@ async fn run(config: Config) -> ExitCode {
     };
     tokio::spawn(app.node.directory.tls().clone().watch(|_| ()));
     tokio::select! {
-        () = observability::shutdown::signalled() => {
+        () = daemon::shutdown::signalled() => {
             app.stop().await;
             ExitCode::SUCCESS
         }

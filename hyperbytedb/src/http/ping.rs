@@ -1,15 +1,15 @@
 //! `/ping`, `/health`, `/ready`, `/status`.
 
+use daemon::worker::PanickedWorkers;
 use hyper::{Response, StatusCode};
+use node::layers::VERSION;
+use node::mirror::MirrorStatus;
+use node::monitor::Diagnostics;
 use storage::Engine;
 
 use super::Answer;
 use super::body::{AnswerBody, respond};
 use super::request::Parameters;
-use node::layers::VERSION;
-use node::mirror::MirrorStatus;
-use node::monitor::Diagnostics;
-use node::worker::PanickedWorkers;
 
 /// `/ping`: 204, or the version if `verbose` is set.
 pub fn ping(parameters: &Parameters) -> Answer {

@@ -8,9 +8,20 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use daemon::worker::PanickedWorkers;
 use hyper::header::ORIGIN;
 use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
+use node::continuous::ContinuousList;
+use node::feed::Cluster;
+use node::layers::{Authorize, UnknownPage};
+use node::migration::MigrationService;
+use node::mirror::MirrorStatus;
+use node::monitor::metrics::Scrape;
+use node::monitor::{Diagnostics, Statistics, vars};
+use node::statements::QueryService;
+use node::summary::Statements;
+use node::write::WriteService;
 use storage::Engine;
 use tower::Service;
 
@@ -26,17 +37,6 @@ use super::{
     backup, buckets, cardinality, cluster, console, cors, delete, files, import, migration,
     operate, ping, prometheus, query, replicate, write,
 };
-use node::continuous::ContinuousList;
-use node::feed::Cluster;
-use node::layers::{Authorize, UnknownPage};
-use node::migration::MigrationService;
-use node::mirror::MirrorStatus;
-use node::monitor::metrics::Scrape;
-use node::monitor::{Diagnostics, Statistics, vars};
-use node::statements::QueryService;
-use node::summary::Statements;
-use node::worker::PanickedWorkers;
-use node::write::WriteService;
 
 /// The service that dispatches requests.
 #[derive(Clone)]

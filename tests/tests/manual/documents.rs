@@ -112,7 +112,7 @@ fn every_key_that_a_text_names_exists() {
         .collect();
     let root = process_tests::beside("..");
     let mut files = Vec::new();
-    for directory in ["docs", "hyperbytedb", "observability"] {
+    for directory in ["docs", "hyperbytedb", "observability", "crates/daemon"] {
         files_below(&root.join(directory), &[".rs", ".md"], &mut files);
     }
     // This file contains invalid keys on purpose.

@@ -22,5 +22,4 @@ pub mod statements;
 pub mod subscriber;
 pub mod summary;
 pub mod udp;
-pub mod worker;
 pub mod write;

@@ -3,7 +3,7 @@
 use std::hint::black_box;
 use std::time::Duration;
 
-use crate::worker::Worker;
+use daemon::worker::Worker;
 
 /// Larger than any allocation that shares a page of mimalloc, so it gets a page of its own.
 const PAGE_BYTES: usize = 1 << 20;

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use daemon::worker::Worker;
 use parking_lot::Mutex;
 use storage::{Engine, LastRun};
 use tokio::task::JoinSet;
@@ -17,7 +18,6 @@ use crate::auth::Users;
 use crate::feed::Cluster;
 use crate::monitor::Statistics;
 use crate::statements::QueryService;
-use crate::worker::Worker;
 
 /// The limits and intervals of continuous queries.
 #[derive(Debug, Clone, Copy)]

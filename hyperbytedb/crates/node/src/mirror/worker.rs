@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bucket::Bucket;
+use daemon::worker::Worker;
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
 use storage::backup::{Backup, Manifest};
@@ -17,7 +18,6 @@ use super::contents::Contents;
 use super::{
     FILES, MANIFEST, MirrorError, MirrorSettings, TRANSFERS, key_of, owner, pack, read_manifest,
 };
-use crate::worker::Worker;
 
 /// The pause between two comparisons: at least `REST`, at most `REST_MAX`, and in between `REST_FACTOR` times the
 /// duration of the last comparison.

@@ -9,11 +9,11 @@ pub mod table;
 
 use std::time::Duration;
 
+use daemon::worker::Worker;
 use metrics::{Histogram, Unit, counter, gauge, histogram};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 
 use self::table::{Kind, Metric, TABLE};
-use crate::worker::Worker;
 
 pub use scrape::{QueryLoad, Scrape, Sources};
 

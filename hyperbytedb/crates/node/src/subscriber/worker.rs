@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use certificates::{ClientFiles, Content, TlsError};
+use daemon::worker::Worker;
 use rustls::ClientConfig;
 use storage::Subscription;
 use tokio::task::JoinHandle;
@@ -13,7 +14,6 @@ use tokio::task::JoinHandle;
 use super::backlog::{Backlog, Cursor};
 use super::destination::{Destination, Failure};
 use super::{Shared, Subscriber, Target};
-use crate::worker::Worker;
 
 const LOOK_EACH: Duration = Duration::from_secs(1);
 const RETRY_MIN: Duration = Duration::from_millis(100);

@@ -7,6 +7,7 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use daemon::worker::Worker;
 use parking_lot::Mutex;
 use storage::{Backfill, BackfillState, BackfillStep, Engine, Schema, Version};
 use tokio::time::sleep;
@@ -20,7 +21,6 @@ use crate::continuous::run::Settings;
 use crate::continuous::runner::{Runner, Written, failure};
 use crate::feed::{Changes, Cluster};
 use crate::statements::{QueryService, backfills};
-use crate::worker::Worker;
 
 /// The longest time after which a running step notices that its backfill was cancelled.
 const NOTICE: Duration = Duration::from_secs(1);

@@ -10,7 +10,7 @@ pub async fn signalled() {
                 signal.recv().await;
             }
             Err(error) => {
-                ::tracing::warn!(%error, "cannot wait for a signal");
+                tracing::warn!(%error, "cannot wait for a signal");
                 std::future::pending::<()>().await;
             }
         }

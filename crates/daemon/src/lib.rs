@@ -1,0 +1,6 @@
+//! The life cycle of a server process: file modes, readiness for systemd, background workers and shutdown signals.
+
+pub mod private_files;
+pub mod shutdown;
+pub mod supervisor;
+pub mod worker;
