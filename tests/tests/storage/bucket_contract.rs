@@ -4,8 +4,8 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::time::Duration;
 
-use bucket::{Bucket, BucketSettings};
 use process_tests::BucketService;
+use s3::{Bucket, BucketSettings};
 
 /// More objects than fit on one page of a listing.
 const MANY: usize = 1_100;

@@ -11,12 +11,12 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use bucket::BucketError;
 use bytes::Bytes;
 use chrono::DateTime;
 use clap::{Args, Subcommand};
 use crossbeam_channel::Sender;
 use hyper::Method;
+use s3::BucketError;
 use serde::Deserialize;
 use storage::FileEntry;
 use storage::backup::{Manifest, Summed, verify_copy};

@@ -5,12 +5,12 @@ use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use bucket::{Bucket, BucketError};
 use certificates::Content;
 use node::config::Config;
 use rustix::fs::{Access, access, statvfs};
 use rustix::io::Errno;
 use rustix::process::{getegid, geteuid};
+use s3::{Bucket, BucketError};
 
 /// The key of a test object that is written to the bucket and removed again.
 const TRIED: &str = "tried-by-config-check";

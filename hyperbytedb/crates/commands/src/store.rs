@@ -5,12 +5,12 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use bucket::Bucket;
+use node::config::{self, Config};
+use s3::Bucket;
 use tempfile::{NamedTempFile, TempDir};
 use tokio::runtime::Runtime;
 
 use super::output::Failed;
-use node::config::{self, Config};
 
 /// The number of bytes to read from a bucket at a time.
 const PART_BYTES: u64 = 8 << 20;

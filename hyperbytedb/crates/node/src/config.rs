@@ -15,11 +15,11 @@ mod variables;
 use std::path::Path;
 use std::time::Duration;
 
-use bucket::{Addressing, BucketSettings};
 use figment::Figment;
 use figment::providers::{Env, Format, Serialized};
 use points::line_protocol::Precision;
 use proto::config::Toml;
+use s3::{Addressing, BucketSettings};
 use storage::{CompactionConfig, EngineConfig, FeedConfig, FileLayout, RetentionConfig, Sync};
 
 use self::influxdb::InfluxDbSettings;

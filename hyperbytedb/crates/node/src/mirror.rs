@@ -17,10 +17,10 @@ use std::io::{Read, Write};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use bucket::{Bucket, BucketError, BucketSettings};
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
+use s3::{Bucket, BucketError, BucketSettings};
 use storage::StorageError;
 use storage::backup::Manifest;
 

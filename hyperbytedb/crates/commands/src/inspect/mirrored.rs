@@ -2,9 +2,9 @@
 
 use std::fmt::Write;
 
-use bucket::Bucket;
 use node::config::Config;
 use node::mirror;
+use s3::Bucket;
 use serde::Serialize;
 
 use crate::backup::damage_in;

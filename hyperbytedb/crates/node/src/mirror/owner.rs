@@ -8,7 +8,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use bucket::Bucket;
+use s3::Bucket;
 use storage::StorageError;
 
 use super::{MirrorError, MirrorSettings};

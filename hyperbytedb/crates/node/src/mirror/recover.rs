@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use bucket::Bucket;
+use s3::Bucket;
 use storage::backup::{Manifest, restore_from};
 use storage::{EngineConfig, FileEntry, StorageError};
 

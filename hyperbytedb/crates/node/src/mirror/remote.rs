@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
-use bucket::Bucket;
 use metrics::counter;
+use s3::Bucket;
 use storage::{Answer, Remote};
 use tokio::runtime::{Builder, Runtime};
 

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bucket::Bucket;
 use daemon::worker::Worker;
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
+use s3::Bucket;
 use storage::backup::{Backup, Manifest};
 use storage::{Engine, FileEntry};
 use tokio::task::JoinSet;
