@@ -10,6 +10,7 @@
 
 #[cfg(test)]
 mod cost;
+mod settings;
 
 use std::convert::Infallible;
 use std::io;
@@ -20,12 +21,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use chdb::{ChdbError, Pool};
+use config::Config;
 use daemon::worker::Workers;
 use hyper::body::Body;
 use hyper::http::Extensions;
 use hyper::{HeaderMap, Request, Response, StatusCode, Version};
 use node::auth::Users;
-use node::config::Config;
 use node::continuous::{self, Backfills, ContinuousList, ContinuousQueries};
 use node::feed::{Changes, Cluster, FeedServer, FeedServerError};
 use node::first_start::{FirstStart, FirstStartError};
@@ -147,7 +148,7 @@ impl App {
             let services = (query.clone(), users.clone());
             first.run(engine, services, cluster).await?;
         }
-        if let Some(settings) = config.continuous() {
+        if let Some(settings) = settings::continuous(&config) {
             workers.start(Backfills::new(
                 engine.clone(),
                 (components.changes(), components.cluster.clone()),
@@ -164,7 +165,7 @@ impl App {
                 components.continuous.clone(),
             ));
         }
-        if let Some(settings) = config.subscriptions() {
+        if let Some(settings) = settings::subscriptions(&config) {
             workers.start(Delivery::new(components.subscriber.clone(), settings)?);
         }
         workers.start(GiveBack);
@@ -241,7 +242,7 @@ fn name_unfinished(in_flight: &InFlight, grace: Duration) {
 /// Binds the listeners and loads the certificates.
 fn server(config: &Config) -> Result<Server, AppError> {
     let keys = &config.server;
-    let settings = keys.settings(raise_open_files());
+    let settings = settings::connections(keys, raise_open_files());
     if settings.connections_max < keys.max_connections {
         tracing::warn!(
             connections = settings.connections_max,
@@ -292,7 +293,7 @@ async fn start_udp(
     write: &WriteService,
     statistics: &Arc<Statistics>,
 ) -> Result<Option<(JoinHandle<()>, oneshot::Sender<()>)>, AppError> {
-    let Some(settings) = config.udp() else {
+    let Some(settings) = settings::udp(config) else {
         return Ok(None);
     };
     let address = format!("udp://{}", settings.address);
@@ -338,17 +339,21 @@ impl Components {
 /// The users, whose old hashes are replaced in the background.
 fn users(config: &Config, components: &Components) -> Users {
     let changes = components.changes();
-    Users::new(components.engine.clone(), config.auth(), move |rehashed| {
-        let changed = changes.make(&Change::SetPassword {
-            name: rehashed.name,
-            hash: rehashed.new,
-            instead_of: Some(rehashed.old),
-        });
-        if let Err(error) = changed {
-            // The old hash stays valid, and the next login after a restart tries again.
-            tracing::info!(%error, "a password keeps its old hash");
-        }
-    })
+    Users::new(
+        components.engine.clone(),
+        settings::auth(config),
+        move |rehashed| {
+            let changed = changes.make(&Change::SetPassword {
+                name: rehashed.name,
+                hash: rehashed.new,
+                instead_of: Some(rehashed.old),
+            });
+            if let Err(error) = changed {
+                // The old hash stays valid, and the next login after a restart tries again.
+                tracing::info!(%error, "a password keeps its old hash");
+            }
+        },
+    )
 }
 
 /// The services that answer requests after all layers.
@@ -374,7 +379,7 @@ impl Services {
         // Inside a directory that the engine has locked, so that no other process uses it.
         let scratch = Path::new(&config.storage.meta_dir).join("chdb");
         let pool = Arc::new(Pool::new(config.chdb.pool_size, &scratch)?);
-        if config.query.executor() == Executor::ClickHouse {
+        if settings::executor(config) == Executor::ClickHouse {
             pool.start()?;
         }
         let cluster = &config.cluster;
@@ -389,7 +394,7 @@ impl Services {
             pool,
             statistics,
             diagnostics: Arc::default(),
-            statements: Arc::new(config.statements()),
+            statements: Arc::new(settings::statements(config)),
             continuous: Arc::default(),
         };
         let write = WriteService::new(
@@ -412,8 +417,8 @@ impl Services {
             users: self.users.clone(),
             engine: self.components.engine.clone(),
             cluster: self.components.cluster.clone(),
-            peers: config.peers(),
-            exposed: config.exposed(),
+            peers: settings::peers(config),
+            exposed: settings::exposed(config),
             statistics: self.components.statistics.clone(),
         }
     }
@@ -478,7 +483,7 @@ fn query_service(config: &Config, components: &Components, write: WriteService) 
     let reader = ChoosingReader::new(
         DirectReader::new(engine.clone(), threads_max),
         ClickHouseReader::new(engine.clone(), components.pool.clone(), threads_max),
-        config.query.executor(),
+        settings::executor(config),
     );
     let limits = QueryLimits {
         timeout: match config.server.query_timeout_secs {
@@ -524,7 +529,7 @@ fn stack<In>(
 where
     In: Body<Data = Bytes, Error: std::fmt::Display> + Unpin + Send + 'static,
 {
-    let bodies = config.server.bodies(config.cluster.body_limit_bytes());
+    let bodies = settings::bodies(&config.server, config.cluster.body_limit_bytes());
     ServiceBuilder::new()
         // Outermost, so that every response, including errors of the layers below, carries the version that clients
         // look for and a request id.
@@ -546,7 +551,7 @@ where
         .layer(RescueLayer)
         // Above the limits, so that a foreign page cannot use them up.
         .layer(CheckOriginLayer::new(
-            config.server.origin_policy(),
+            settings::origin_policy(&config.server),
             HttpOriginGuard::new(config, gate.engine.clone()),
         ))
         .layer(RateLimitLayer::new(
@@ -557,14 +562,17 @@ where
         .layer(AuthenticateLayer::new(gate))
         // Inside authentication, because the identity decides whether the replication header is trusted.
         .layer(LoopGuardLayer::<_, PeerCertificate>::new(
-            config.peers(),
+            settings::peers(config),
             |forged| HttpError::from(forged).answer(Format::default()),
         ))
         // Above the limits of requests: a slow sender must not occupy a slot that a complete request could use.
         .layer(ReceiveLayer::new(bodies))
         // Above load shedding, so that a write keeps its slot after its client has timed out.
         .layer(TimeoutLayer::new(config.server.write_timeout(), class_of))
-        .layer(ShedLayer::new(config.server.concurrency(), class_of))
+        .layer(ShedLayer::new(
+            settings::concurrency(&config.server),
+            class_of,
+        ))
         .service(routes)
 }
 

@@ -15,8 +15,8 @@ use commands::{
     backup, check, cluster, compact, convert, demo, doctor, export, files, health, import, inspect,
     manual, migrate, query, restore,
 };
+use config::Config;
 use daemon::private_files::{keep_private, make_private};
-use node::config::{self, Config};
 use observability::secrets::redact_url;
 
 use crate::app::{App, AppError};

@@ -86,7 +86,7 @@ fn median(mut times: Vec<Duration>) -> f64 {
 async fn serve(service: HttpService) -> SocketAddr {
     let tcp = listen(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
     let address = tcp.local_addr().unwrap();
-    let settings = Config::default().server.settings(1_024);
+    let settings = settings::connections(&Config::default().server, 1_024);
     let server = Server::new(Listeners { tcp, unix: None }, &settings).unwrap();
     tokio::spawn(server.run(service, std::future::pending()));
     address

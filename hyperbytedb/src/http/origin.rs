@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use config::Config;
 use hyper::header::ORIGIN;
 use hyper::{Method, Request};
+use node::layers::{OriginError, OriginGuard};
 use storage::{Engine, Schema};
 
 use super::Answer;
@@ -11,8 +13,6 @@ use super::body::AnswerBody;
 use super::error::HttpError;
 use super::format::Format;
 use super::route::{self, Action};
-use node::config::Config;
-use node::layers::{OriginError, OriginGuard};
 
 /// Exempts the console's page from the check, and all routes of a node that credentials protect.
 pub struct HttpOriginGuard {

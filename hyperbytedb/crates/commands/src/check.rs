@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use certificates::Content;
-use node::config::Config;
+use config::Config;
 use rustix::fs::{Access, access, statvfs};
 use rustix::io::Errno;
 use rustix::process::{getegid, geteuid};
@@ -29,7 +29,7 @@ pub fn tried(config: &Config, offline: bool) -> Vec<String> {
         let tried = write_within(Path::new(directory), storage.disk_min_free_mb << 20);
         wrong.extend(tried.err().map(|reason| format!("{key}: {reason}")));
     }
-    if let Some(files) = config.server.settings(usize::MAX).tls {
+    if let Some(files) = config.server.tls_files() {
         match Content::read(&files.paths()) {
             Err(error) => wrong.push(error.to_string()),
             Ok(content) => {

@@ -5,10 +5,10 @@ use std::io::Read;
 use std::path::Path;
 use std::process::ExitCode;
 
+use config::convert::{Converted, convert};
 use file_formats::Text;
 
 use super::output::{PARTLY, fail, print, warn};
-use node::config::convert::{Converted, convert};
 
 #[must_use]
 pub fn run(file: &Path, out: Option<&Path>) -> ExitCode {

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Args;
+use config::Config;
 use hyper::Method;
 use url::Url;
 
 use super::connection::{Connection, ConnectionError};
 use super::output::{ended, print};
 use super::server_url::parse_database_url;
-use node::config::Config;
 
 const LIMIT: Duration = Duration::from_secs(4);
 

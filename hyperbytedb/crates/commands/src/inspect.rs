@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
+use config::Config;
 use influxql::format_duration;
 use serde::Serialize;
 use storage::inspect::{
@@ -14,8 +15,6 @@ use storage::inspect::{
     WalReport, inspect_file,
 };
 use storage::{EngineConfig, MeasurementScope, SeriesPredicate, StorageError};
-
-use node::config::Config;
 
 use super::output::{Failed, bytes, count, fail, print, print_json, time};
 

@@ -6,8 +6,8 @@ use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
 use chrono::{DateTime, SecondsFormat};
+use config::ConfigError;
 use influxql::{TIME_MAX, TIME_MIN};
-use node::config::ConfigError;
 use node::http_client::redact_urls_in;
 use serde::Serialize;
 use serde_json::Value;

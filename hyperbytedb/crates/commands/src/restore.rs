@@ -8,8 +8,12 @@ use std::sync::mpsc::{Receiver, sync_channel};
 
 use bytes::Bytes;
 use clap::Args;
+use config::Config;
+use config::MirrorSettings;
 use hyper::{Method, StatusCode};
 use influxql::quote_ident;
+use node::export::{Asked, write_lines};
+use node::mirror::{self, MirrorError, Predecessors};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use storage::backup::{self, Manifest, verify_copy};
 use storage::{
@@ -23,9 +27,6 @@ use super::import::write_lines as bring_lines;
 use super::output::{Failed, Partly, bytes, count, ended, print, time, warn};
 use super::progress::Progress;
 use super::store::Store;
-use node::config::Config;
-use node::export::{Asked, write_lines};
-use node::mirror::{self, MirrorError, MirrorSettings, Predecessors};
 
 /// The subdirectory of the data directory that holds the files of a backup until all have arrived.
 const COMING: &str = ".restoring";

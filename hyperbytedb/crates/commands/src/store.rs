@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use node::config::{self, Config};
+use config::Config;
 use s3::Bucket;
 use tempfile::{NamedTempFile, TempDir};
 use tokio::runtime::Runtime;

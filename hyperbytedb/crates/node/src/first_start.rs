@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::bootstrap::USERS;
 use influxql::ast::Statement;
 use influxql::{parse_query, quote_ident, quote_string};
 use observability::secrets::redact_urls_in;
@@ -23,24 +24,6 @@ use crate::statements::QueryService;
 const SCRIPTS: &str = "/docker-entrypoint-initdb.d";
 /// The delay before a statement is retried while the cluster cannot make changes.
 const AGAIN: Duration = Duration::from_secs(1);
-/// The users beside the first administrator, with their privileges on the database.
-const USERS: [(&str, &str); 3] = [
-    ("USER", "ALL"),
-    ("WRITE_USER", "WRITE"),
-    ("READ_USER", "READ"),
-];
-
-/// Returns true if a variable without the prefix `INFLUXDB_` is meant for the first start, not for the configuration.
-#[must_use]
-pub fn is_for_start(variable: &str) -> bool {
-    let name = variable.strip_suffix("_FILE").unwrap_or(variable);
-    let name = name.strip_suffix("_PASSWORD").unwrap_or(name);
-    let mut users = USERS.iter();
-    matches!(
-        name,
-        "DB" | "DB_RETENTION_POLICY" | "ADMIN_USER" | "ADMIN" | "VERSION"
-    ) || users.any(|(user, _)| *user == name)
-}
 
 /// An error in the variables or scripts of the first start.
 #[derive(Debug, thiserror::Error)]
@@ -250,6 +233,7 @@ fn scripts(directory: &Path) -> Result<Vec<Text>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use config::bootstrap::is_for_start;
 
     fn asked(variables: &[(&str, &str)], with_users: bool) -> Vec<String> {
         let value = |name: &str| {

@@ -37,8 +37,7 @@ pub use loop_guard::{
 };
 pub use metrics::{Metrics, MetricsLayer};
 pub use origin::{
-    AllowedOrigins, CheckOrigin, CheckOriginLayer, InvalidOrigin, OriginError, OriginGuard,
-    OriginPolicy, UnknownPage,
+    CheckOrigin, CheckOriginLayer, OriginError, OriginGuard, OriginPolicy, UnknownPage,
 };
 pub use rate_limit::{RateLimit, RateLimitLayer, RateLimited};
 pub use receive::{BodyMemory, HeldMemory, Receive, ReceiveError, ReceiveLayer, ReceiveLimits};

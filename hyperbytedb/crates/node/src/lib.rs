@@ -3,7 +3,6 @@
 
 pub mod auth;
 pub mod cardinality;
-pub mod config;
 pub mod continuous;
 pub mod export;
 pub mod feed;

@@ -14,13 +14,11 @@ mod worker;
 
 use std::fmt;
 use std::io::{Read, Write};
-use std::path::PathBuf;
-use std::time::Duration;
 
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use s3::{Bucket, BucketError, BucketSettings};
+use s3::{Bucket, BucketError};
 use storage::StorageError;
 use storage::backup::Manifest;
 
@@ -35,21 +33,6 @@ const MANIFEST: &str = "manifest.json.gz";
 
 /// The number of concurrent transfers.
 const TRANSFERS: usize = 8;
-
-/// The location of the bucket and the rules for its use.
-#[derive(Debug, Clone)]
-pub struct MirrorSettings {
-    /// Its prefix belongs to this node alone.
-    pub bucket: BucketSettings,
-    /// The time for which a file is kept after the last manifest that refers to it, for readers that still need it.
-    pub delete_after: Duration,
-    /// The minimum age of the last point of a file before the file is uploaded.
-    pub upload_after: Duration,
-    /// The limit for local copies of files that are in the bucket.
-    pub cache_bytes_max: u64,
-    /// The node's meta directory, in which a restore records its [`Predecessors`].
-    pub meta_dir: PathBuf,
-}
 
 /// The reason why the bucket is incomplete, or why no node can be restored from it.
 #[derive(Debug, thiserror::Error)]

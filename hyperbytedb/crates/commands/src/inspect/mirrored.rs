@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use node::config::Config;
+use config::Config;
 use node::mirror;
 use s3::Bucket;
 use serde::Serialize;

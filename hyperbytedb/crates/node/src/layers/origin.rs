@@ -1,7 +1,6 @@
 //! Refuses the requests that foreign web pages send through a user's browser. [`OriginPolicy`] makes the decision.
 
 mod policy;
-mod site;
 
 use std::future::{Ready, ready};
 use std::sync::Arc;
@@ -13,7 +12,6 @@ use tower::{Layer, Service};
 
 use self::policy::Verdict;
 pub use self::policy::{OriginError, OriginPolicy};
-pub use self::site::{AllowedOrigins, InvalidOrigin};
 
 /// Request extension: a browser sent this request without saying for which page, so it must change nothing.
 #[derive(Debug, Clone, Copy)]

@@ -8,10 +8,11 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use config::MirrorSettings;
 use s3::Bucket;
 use storage::StorageError;
 
-use super::{MirrorError, MirrorSettings};
+use super::MirrorError;
 
 /// The key of the object with the owner's id.
 pub(super) const OWNER: &str = "owner";

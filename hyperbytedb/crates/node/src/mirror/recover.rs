@@ -2,12 +2,13 @@
 
 use std::collections::HashMap;
 
+use config::MirrorSettings;
 use s3::Bucket;
 use storage::backup::{Manifest, restore_from};
 use storage::{EngineConfig, FileEntry, StorageError};
 
 use super::owner::{Predecessors, read_owner};
-use super::{BucketFiles, FILES, MirrorError, MirrorSettings, key_of, read_manifest};
+use super::{BucketFiles, FILES, MirrorError, key_of, read_manifest};
 
 /// A summary of the restored node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

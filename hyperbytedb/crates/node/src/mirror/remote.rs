@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
+use config::MirrorSettings;
 use metrics::counter;
 use s3::Bucket;
 use storage::{Answer, Remote};
 use tokio::runtime::{Builder, Runtime};
 
-use super::{MirrorError, MirrorSettings, key_of};
+use super::{MirrorError, key_of};
 
 /// The time limit for reading a part of a file, including all retries.
 const LIMIT: Duration = Duration::from_secs(30);

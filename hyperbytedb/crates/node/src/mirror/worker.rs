@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use config::MirrorSettings;
 use daemon::worker::Worker;
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
@@ -15,9 +16,7 @@ use storage::{Engine, FileEntry};
 use tokio::task::JoinSet;
 
 use super::contents::Contents;
-use super::{
-    FILES, MANIFEST, MirrorError, MirrorSettings, TRANSFERS, key_of, owner, pack, read_manifest,
-};
+use super::{FILES, MANIFEST, MirrorError, TRANSFERS, key_of, owner, pack, read_manifest};
 
 /// The pause between two comparisons: at least `REST`, at most `REST_MAX`, and in between `REST_FACTOR` times the
 /// duration of the last comparison.

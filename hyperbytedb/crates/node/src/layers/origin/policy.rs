@@ -14,12 +14,11 @@
 //! With DNS rebinding, a foreign page points its own host name at this node and becomes same-origin. Only `Host` gives
 //! it away. It needs a public name and plain HTTP, because neither the node nor a proxy has a certificate for that name.
 
+use config::origins::{AllowedOrigins, PageOrigin, Site};
 use hyper::header::{ACCEPT, ACCEPT_LANGUAGE, AsHeaderName, CONNECTION, HOST, ORIGIN};
 use hyper::header::{FORWARDED, REFERER, USER_AGENT};
 use hyper::{HeaderMap, Method, Request};
 use url::Host;
-
-use super::site::{AllowedOrigins, PageOrigin, Site};
 
 /// The console sends this header, which proves that it has the node's origin even if a proxy has replaced `Host`.
 const CONSOLE: &str = "x-hyperbytedb-console";

@@ -66,7 +66,7 @@ reported in the log and by `config check`.
 
 Durations without a unit in the key's name are written as in InfluxQL: `90s`, `30m`, `1d`.
 
-This page is generated from `hyperbytedb/crates/node/src/config/keys.rs`. A test checks that it is up to date.
+This page is generated from `hyperbytedb/crates/config/src/keys.rs`. A test checks that it is up to date.
 ";
 
 /// The text of `docs/configuration.md`.

@@ -1,7 +1,6 @@
 //! Every key with its default and what it means; `docs/configuration.md` is made of this.
 
 use proto::section;
-use query::read::Executor;
 use serde::{Deserialize, Serialize};
 
 use proto::config::{Cluster, HintedHandoff};
@@ -325,18 +324,6 @@ section! {
         pub max_select_buckets: usize = 0,
         /// `auto`, or `direct` or `clickhouse` to force one of the two executors for every scan, for comparisons.
         pub executor: String = "auto".into(),
-    }
-}
-
-impl Query {
-    /// The executor that is forced, if one is.
-    #[must_use]
-    pub fn executor(&self) -> Executor {
-        match self.executor.as_str() {
-            "direct" => Executor::Direct,
-            "clickhouse" => Executor::ClickHouse,
-            _ => Executor::Auto,
-        }
     }
 }
 

@@ -134,15 +134,15 @@ impl AllowedOrigins {
         Ok(allowed)
     }
 
-    pub(super) fn allows_all(&self) -> bool {
+    pub fn allows_all(&self) -> bool {
         self.allows_all
     }
 
-    pub(super) fn contains(&self, origin: &PageOrigin) -> bool {
+    pub fn contains(&self, origin: &PageOrigin) -> bool {
         self.origins.contains(origin)
     }
 
-    pub(super) fn contains_host(&self, host: &Host) -> bool {
+    pub fn contains_host(&self, host: &Host) -> bool {
         let mut origins = self.origins.iter();
         origins.any(|origin| matches!(origin, PageOrigin::Site(site) if site.host == *host))
     }

@@ -6,55 +6,23 @@ use std::time::Duration;
 use certificates::ServerFiles;
 
 use super::keys::Server;
+use super::origins::AllowedOrigins;
 use super::{Config, RateLimit};
-use crate::layers::{AllowedOrigins, OriginPolicy, ReceiveLimits, ShedLimits};
-use crate::server::{Limits, Settings};
 
-/// Requests that run at one time on any machine: one that waits in line costs a third more
-/// than one that waits in the log's batch, and hundreds of clients with a line each are
-/// usual (`docs/benchmarks.md`, small writes).
-const RUNNING_MIN: usize = 256;
-/// How many requests wait for each that may run.
-const WAITING_FACTOR: usize = 8;
 /// How many times its size a body may have after decompression. Line protocol of agents is
 /// compressed to a tenth, about.
 const PLAIN_FACTOR: usize = 10;
-/// One in how many files that may be open is left to the storage engine.
-const FILES_SHARE: usize = 4;
 
 impl Server {
-    /// How connections are taken; `open_files` may be open at one time.
+    /// The certificate files of the listener, if TLS is on.
     #[must_use]
-    pub fn settings(&self, open_files: usize) -> Settings {
+    pub fn tls_files(&self) -> Option<ServerFiles> {
         let path = |text: &str| (!text.is_empty()).then(|| text.into());
-        Settings {
-            connections_max: self
-                .max_connections
-                .min(open_files - open_files / FILES_SHARE)
-                .max(1),
-            head_bytes_max: self.max_header_bytes,
-            limits: Limits {
-                head: Duration::from_secs(self.header_timeout_secs),
-                idle: Duration::from_secs(self.idle_timeout_secs),
-                reader: Duration::from_secs(self.body_timeout_secs),
-            },
-            tls: self.tls_enabled.then(|| ServerFiles {
-                certificates: self.tls_cert_path.clone().into(),
-                key: self.tls_key_path.clone().into(),
-                client_authorities: path(&self.tls_client_ca_path),
-            }),
-        }
-    }
-
-    /// The web pages that may use the node.
-    #[must_use]
-    pub fn origin_policy(&self) -> OriginPolicy {
-        OriginPolicy {
-            // Loading has checked the entries. Without them, fewer pages are allowed, never more.
-            allowed: AllowedOrigins::parse(&self.allowed_origins).unwrap_or_default(),
-            uses_tls: self.tls_enabled,
-            port: self.port,
-        }
+        self.tls_enabled.then(|| ServerFiles {
+            certificates: self.tls_cert_path.clone().into(),
+            key: self.tls_key_path.clone().into(),
+            client_authorities: path(&self.tls_client_ca_path),
+        })
     }
 
     /// Bytes of a body after decompression.
@@ -63,34 +31,6 @@ impl Server {
         match self.max_decompressed_body_size_bytes {
             0 => self.max_body_size_bytes.saturating_mul(PLAIN_FACTOR),
             limit => limit,
-        }
-    }
-
-    /// The limits of request bodies. Those of other nodes may have `peer_body_bytes_max` bytes.
-    #[must_use]
-    pub fn bodies(&self, peer_body_bytes_max: usize) -> ReceiveLimits {
-        ReceiveLimits {
-            body_bytes_max: self.max_body_size_bytes,
-            peer_body_bytes_max,
-            memory_bytes_max: self.body_memory_max_mb << 20,
-            stall: Duration::from_secs(self.body_timeout_secs),
-        }
-    }
-
-    /// How many requests run and wait.
-    #[must_use]
-    pub fn concurrency(&self) -> ShedLimits {
-        let running_max = match self.max_concurrent_requests {
-            0 => {
-                let cores = std::thread::available_parallelism().map_or(1, usize::from);
-                (16 * cores).max(RUNNING_MIN)
-            }
-            limit => limit,
-        };
-        ShedLimits {
-            running_max,
-            waiting_max: running_max * WAITING_FACTOR,
-            wait: Duration::from_millis(self.request_queue_timeout_ms),
         }
     }
 

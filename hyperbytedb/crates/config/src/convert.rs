@@ -614,6 +614,6 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let place = directory.path().join("node.toml");
         std::fs::write(&place, toml::to_string(&ours).unwrap()).unwrap();
-        crate::config::load(Some(&place)).unwrap();
+        crate::load(Some(&place)).unwrap();
     }
 }

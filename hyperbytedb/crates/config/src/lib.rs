@@ -1,6 +1,7 @@
 //! The configuration. Later sources override earlier ones: built-in defaults, InfluxDB's file and variables, a TOML
 //! file, the environment (`HYPERBYTEDB__SECTION__KEY`). All errors are reported at once.
 
+pub mod bootstrap;
 mod check;
 pub mod convert;
 mod influxdb;
@@ -8,30 +9,23 @@ mod keys;
 mod later;
 mod limits;
 mod observe;
+pub mod origins;
 pub mod reference;
 mod typed;
 mod variables;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use figment::Figment;
 use figment::providers::{Env, Format, Serialized};
-use points::line_protocol::Precision;
 use proto::config::Toml;
 use s3::{Addressing, BucketSettings};
 use storage::{CompactionConfig, EngineConfig, FeedConfig, FileLayout, RetentionConfig, Sync};
 
 use self::influxdb::InfluxDbSettings;
-use crate::auth::AuthSettings;
-use crate::auth::Exposed;
-use crate::continuous;
-use crate::layers::Peers;
-use crate::mirror::MirrorSettings;
-use crate::subscriber;
-use crate::summary::Statements;
-use crate::udp;
 
+pub use check::duration;
 pub use keys::{
     Auth, Cardinality, Chdb, Config, Console, ContinuousQueries, Flush, Query, RateLimit, S3,
     Server, Storage, Subscriptions, Udp, Wal, Write,
@@ -43,6 +37,21 @@ pub use proto::config::{Cluster, HintedHandoff};
 #[derive(Debug, thiserror::Error)]
 #[error("the configuration has {} mistake(s):\n  {}", .0.len(), .0.join("\n  "))]
 pub struct ConfigError(pub Vec<String>);
+
+/// The location of the bucket and the rules for its use.
+#[derive(Debug, Clone)]
+pub struct MirrorSettings {
+    /// Its prefix belongs to this node alone.
+    pub bucket: BucketSettings,
+    /// The time for which a file is kept after the last manifest that refers to it, for readers that still need it.
+    pub delete_after: Duration,
+    /// The minimum age of the last point of a file before the file is uploaded.
+    pub upload_after: Duration,
+    /// The limit for local copies of files that are in the bucket.
+    pub cache_bytes_max: u64,
+    /// The node's meta directory, in which a restore records its predecessors.
+    pub meta_dir: PathBuf,
+}
 
 /// The time limit for the response to a statement that deletes. Series that lost their points but are still listed then
 /// leave the index in the background.
@@ -216,78 +225,6 @@ impl Config {
         }
     }
 
-    /// The settings of authentication.
-    #[must_use]
-    pub fn auth(&self) -> AuthSettings {
-        AuthSettings {
-            enabled: self.auth.enabled,
-            jwt_secret: self.auth.jwt_secret.clone(),
-        }
-    }
-
-    /// The routes that need no credentials even if authentication is on.
-    #[must_use]
-    pub fn exposed(&self) -> Exposed {
-        Exposed {
-            metrics: !self.metrics.require_auth,
-            statements: !self.statement_summary.require_auth,
-        }
-    }
-
-    /// The criteria by which peers are authenticated.
-    #[must_use]
-    pub fn peers(&self) -> Peers {
-        Peers {
-            secret: self.cluster.secret.clone(),
-            certificates: !self.server.tls_client_ca_path.is_empty(),
-            auth: self.auth.enabled,
-        }
-    }
-
-    /// The settings of the UDP listener, if it is on.
-    #[must_use]
-    pub fn udp(&self) -> Option<udp::Settings> {
-        let keys = &self.udp;
-        let policy = &keys.retention_policy;
-        keys.enabled.then(|| udp::Settings {
-            address: keys.bind_address.clone(),
-            database: keys.database.clone(),
-            policy: (!policy.is_empty()).then(|| policy.clone()),
-            precision: Precision::parse(&keys.precision).unwrap_or_default(),
-            batch_points: keys.batch_size,
-            batches_pending: keys.batch_pending,
-            batch_timeout: check::duration(&keys.batch_timeout).unwrap_or(Duration::from_secs(1)),
-            read_buffer_bytes: keys.read_buffer,
-            unsigned: self.write.unsigned_integers,
-        })
-    }
-
-    /// The settings of deliveries to subscribers, if these are on.
-    #[must_use]
-    pub fn subscriptions(&self) -> Option<subscriber::Settings> {
-        let keys = &self.subscriptions;
-        let time = |text: &str| check::duration(text).unwrap_or_default();
-        keys.enabled.then(|| subscriber::Settings {
-            buffer_bytes_max: keys.buffer_max_mb << 20,
-            buffer_age_max: time(&keys.buffer_max_age),
-            timeout: time(&keys.timeout),
-            authorities: (!keys.ca_path.is_empty()).then(|| keys.ca_path.clone().into()),
-        })
-    }
-
-    /// The settings of continuous queries, if these are on.
-    #[must_use]
-    pub fn continuous(&self) -> Option<continuous::Settings> {
-        let keys = &self.continuous_queries;
-        let time = |text: &str| check::duration(text).unwrap_or_default();
-        keys.enabled.then(|| continuous::Settings {
-            run_interval: time(&keys.run_interval),
-            concurrent_max: keys.max_concurrent,
-            timeout: check::duration(&keys.timeout),
-            catch_up_max: time(&keys.catch_up_max),
-        })
-    }
-
     /// The settings of logging and tracing.
     #[must_use]
     pub fn tracing(&self) -> observability::tracing::Settings<'_> {
@@ -299,17 +236,6 @@ impl Config {
             service: "hyperbytedb",
             crates: &["hyperbytedb", "node", "query", "storage"],
         }
-    }
-
-    /// The observer of statements, with its settings.
-    #[must_use]
-    pub fn statements(&self) -> Statements {
-        let summary = &self.statement_summary;
-        let slow = self.logging.slow_query_ms;
-        Statements::new(
-            summary.enabled.then_some(summary.max_entries),
-            (slow > 0).then(|| Duration::from_millis(slow)),
-        )
     }
 
     /// The keys that differ from the built-in defaults, as TOML.

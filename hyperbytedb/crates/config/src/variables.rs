@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use toml::Table;
 
+use super::bootstrap::is_for_start;
 use super::convert::{key_of_variable, put};
 use super::influxdb::FILE_VARIABLE;
-use crate::first_start::is_for_start;
 
 const PREFIX: &str = "INFLUXDB_";
 /// A volume that is mounted there must keep our data as well.
@@ -72,7 +72,7 @@ impl Variables {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::influxdb::InfluxDbSettings;
+    use crate::influxdb::InfluxDbSettings;
 
     #[test]
     fn variables_turn_off_the_listener_and_the_subscriptions_of_a_file() {

@@ -1,0 +1,173 @@
+//! Converts the configuration to the settings of the server's components, so that the crate `config` need not depend
+//! on them.
+
+use std::time::Duration;
+
+use config::origins::AllowedOrigins;
+use config::{Config, Server};
+use node::auth::{AuthSettings, Exposed};
+use node::layers::{OriginPolicy, Peers, ReceiveLimits, ShedLimits};
+use node::server::{Limits, Settings};
+use node::summary::Statements;
+use node::{continuous, subscriber, udp};
+use points::line_protocol::Precision;
+use query::read::Executor;
+
+/// Requests that run at one time on any machine: one that waits in line costs a third more
+/// than one that waits in the log's batch, and hundreds of clients with a line each are
+/// usual (`docs/benchmarks.md`, small writes).
+const RUNNING_MIN: usize = 256;
+/// How many requests wait for each that may run.
+const WAITING_FACTOR: usize = 8;
+/// One in how many files that may be open is left to the storage engine.
+const FILES_SHARE: usize = 4;
+
+/// The settings of authentication.
+#[must_use]
+pub fn auth(config: &Config) -> AuthSettings {
+    AuthSettings {
+        enabled: config.auth.enabled,
+        jwt_secret: config.auth.jwt_secret.clone(),
+    }
+}
+
+/// The routes that need no credentials even if authentication is on.
+#[must_use]
+pub fn exposed(config: &Config) -> Exposed {
+    Exposed {
+        metrics: !config.metrics.require_auth,
+        statements: !config.statement_summary.require_auth,
+    }
+}
+
+/// The criteria by which peers are authenticated.
+#[must_use]
+pub fn peers(config: &Config) -> Peers {
+    Peers {
+        secret: config.cluster.secret.clone(),
+        certificates: !config.server.tls_client_ca_path.is_empty(),
+        auth: config.auth.enabled,
+    }
+}
+
+/// The settings of the UDP listener, if it is on.
+#[must_use]
+pub fn udp(config: &Config) -> Option<udp::Settings> {
+    let keys = &config.udp;
+    let policy = &keys.retention_policy;
+    keys.enabled.then(|| udp::Settings {
+        address: keys.bind_address.clone(),
+        database: keys.database.clone(),
+        policy: (!policy.is_empty()).then(|| policy.clone()),
+        precision: Precision::parse(&keys.precision).unwrap_or_default(),
+        batch_points: keys.batch_size,
+        batches_pending: keys.batch_pending,
+        batch_timeout: config::duration(&keys.batch_timeout).unwrap_or(Duration::from_secs(1)),
+        read_buffer_bytes: keys.read_buffer,
+        unsigned: config.write.unsigned_integers,
+    })
+}
+
+/// The settings of deliveries to subscribers, if these are on.
+#[must_use]
+pub fn subscriptions(config: &Config) -> Option<subscriber::Settings> {
+    let keys = &config.subscriptions;
+    let time = |text: &str| config::duration(text).unwrap_or_default();
+    keys.enabled.then(|| subscriber::Settings {
+        buffer_bytes_max: keys.buffer_max_mb << 20,
+        buffer_age_max: time(&keys.buffer_max_age),
+        timeout: time(&keys.timeout),
+        authorities: (!keys.ca_path.is_empty()).then(|| keys.ca_path.clone().into()),
+    })
+}
+
+/// The settings of continuous queries, if these are on.
+#[must_use]
+pub fn continuous(config: &Config) -> Option<continuous::Settings> {
+    let keys = &config.continuous_queries;
+    let time = |text: &str| config::duration(text).unwrap_or_default();
+    keys.enabled.then(|| continuous::Settings {
+        run_interval: time(&keys.run_interval),
+        concurrent_max: keys.max_concurrent,
+        timeout: config::duration(&keys.timeout),
+        catch_up_max: time(&keys.catch_up_max),
+    })
+}
+
+/// The observer of statements, with its settings.
+#[must_use]
+pub fn statements(config: &Config) -> Statements {
+    let summary = &config.statement_summary;
+    let slow = config.logging.slow_query_ms;
+    Statements::new(
+        summary.enabled.then_some(summary.max_entries),
+        (slow > 0).then(|| Duration::from_millis(slow)),
+    )
+}
+
+/// How connections are taken; `open_files` may be open at one time.
+#[must_use]
+pub fn connections(server: &Server, open_files: usize) -> Settings {
+    Settings {
+        connections_max: server
+            .max_connections
+            .min(open_files - open_files / FILES_SHARE)
+            .max(1),
+        head_bytes_max: server.max_header_bytes,
+        limits: Limits {
+            head: Duration::from_secs(server.header_timeout_secs),
+            idle: Duration::from_secs(server.idle_timeout_secs),
+            reader: Duration::from_secs(server.body_timeout_secs),
+        },
+        tls: server.tls_files(),
+    }
+}
+
+/// The web pages that may use the node.
+#[must_use]
+pub fn origin_policy(server: &Server) -> OriginPolicy {
+    OriginPolicy {
+        // Loading has checked the entries. Without them, fewer pages are allowed, never more.
+        allowed: AllowedOrigins::parse(&server.allowed_origins).unwrap_or_default(),
+        uses_tls: server.tls_enabled,
+        port: server.port,
+    }
+}
+
+/// The limits of request bodies. Those of other nodes may have `peer_body_bytes_max` bytes.
+#[must_use]
+pub fn bodies(server: &Server, peer_body_bytes_max: usize) -> ReceiveLimits {
+    ReceiveLimits {
+        body_bytes_max: server.max_body_size_bytes,
+        peer_body_bytes_max,
+        memory_bytes_max: server.body_memory_max_mb << 20,
+        stall: Duration::from_secs(server.body_timeout_secs),
+    }
+}
+
+/// How many requests run and wait.
+#[must_use]
+pub fn concurrency(server: &Server) -> ShedLimits {
+    let running_max = match server.max_concurrent_requests {
+        0 => {
+            let cores = std::thread::available_parallelism().map_or(1, usize::from);
+            (16 * cores).max(RUNNING_MIN)
+        }
+        limit => limit,
+    };
+    ShedLimits {
+        running_max,
+        waiting_max: running_max * WAITING_FACTOR,
+        wait: Duration::from_millis(server.request_queue_timeout_ms),
+    }
+}
+
+/// The executor that is forced, if one is.
+#[must_use]
+pub fn executor(config: &Config) -> Executor {
+    match config.query.executor.as_str() {
+        "direct" => Executor::Direct,
+        "clickhouse" => Executor::ClickHouse,
+        _ => Executor::Auto,
+    }
+}
