@@ -14,7 +14,7 @@ use hyper::body::Incoming;
 use hyper::client::conn::http1::SendRequest;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, RETRY_AFTER};
 use hyper::{Method, Request, Response};
-use node::http_client::{self, redact_url};
+use observability::secrets::redact_url;
 use percent_encoding::percent_decode_str;
 use rustls::ClientConfig;
 use serde_json::Value;

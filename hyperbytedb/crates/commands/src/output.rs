@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use chrono::{DateTime, SecondsFormat};
 use config::ConfigError;
 use influxql::{TIME_MAX, TIME_MIN};
-use node::http_client::redact_urls_in;
+use observability::secrets::redact_urls_in;
 use serde::Serialize;
 use serde_json::Value;
 

@@ -7,7 +7,6 @@ pub mod continuous;
 pub mod export;
 pub mod feed;
 pub mod first_start;
-pub mod http_client;
 mod labelled;
 pub mod layers;
 pub mod memory;

@@ -155,7 +155,7 @@ impl Finish {
 }
 
 fn redact(error: &ConnectionError) -> String {
-    node::http_client::redact_urls_in(&error.to_string())
+    observability::secrets::redact_urls_in(&error.to_string())
 }
 
 /// Creates the continuous queries, and computes the time in which InfluxDB saw only some clients' points, or none.

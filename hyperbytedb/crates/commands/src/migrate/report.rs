@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use node::http_client::redact_urls_in;
+use observability::secrets::redact_urls_in;
 use storage::migration::Outcome;
 
 use super::super::connection::ConnectionError;

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 use clap::{Args, Subcommand};
 use influxdb_files::{Database, RetentionPolicy, Schema};
 use influxql::ast::{CreateSubscription, Statement};
-use node::http_client::redact_urls_in;
 use node::migration::COPY_USER;
 use node::migration::protocol::{
     CopyUserRequest, SourceDatabase, Status, SyncRequest, SyncResponse,
 };
+use observability::secrets::redact_urls_in;
 use url::Url;
 
 use super::super::connection::{ConnectionError, Session};

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use influxdb_files::{Column, Damage, History, Pieces, Reason, Rows, Schema};
-use node::http_client::redact_url;
+use observability::secrets::redact_url;
 use points::{FieldColumn, Strings, Table, TagSet, Values};
 
 use super::super::connection::{Connection, ConnectionError};

@@ -16,7 +16,6 @@ use tokio::net::UdpSocket;
 use url::Url;
 
 use super::{PASSED, Target};
-use crate::http_client;
 
 /// The largest datagram in bytes, chosen to fit into an Ethernet frame.
 const DATAGRAM_BYTES_MAX: usize = 1_400;

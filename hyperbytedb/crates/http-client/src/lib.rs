@@ -14,8 +14,6 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use url::Url;
 
-pub use observability::secrets::{redact_url, redact_urls_in};
-
 /// Includes the TLS handshake.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
