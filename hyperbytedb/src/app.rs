@@ -23,6 +23,12 @@ use bytes::Bytes;
 use chdb::{ChdbError, Pool};
 use config::Config;
 use daemon::worker::Workers;
+use http_server::layers::{
+    AuthenticateLayer, AuthorizeLayer, CheckOriginLayer, DrainLayer, IdentifyLayer, InFlight,
+    InFlightLayer, LoopGuardLayer, MetricsLayer, PeerCertificate, RateLimitLayer, ReceiveLayer,
+    ShedLayer, TimeoutLayer, TraceLayer,
+};
+use http_server::server::{Listeners, Server, ServerError, UnixSocket, listen, raise_open_files};
 use hyper::body::Body;
 use hyper::http::Extensions;
 use hyper::{HeaderMap, Request, Response, StatusCode, Version};
@@ -30,17 +36,11 @@ use node::auth::Users;
 use node::continuous::{self, Backfills, ContinuousList, ContinuousQueries};
 use node::feed::{Changes, Cluster, FeedServer, FeedServerError};
 use node::first_start::{FirstStart, FirstStartError};
-use node::layers::{
-    AuthenticateLayer, AuthorizeLayer, CheckOriginLayer, DrainLayer, IdentifyLayer, InFlight,
-    InFlightLayer, LoopGuardLayer, MetricsLayer, PeerCertificate, RateLimitLayer, ReceiveLayer,
-    ShedLayer, TimeoutLayer, TraceLayer,
-};
 use node::memory::GiveBack;
 use node::migration::MigrationService;
 use node::mirror::{BucketFiles, Mirror, MirrorError, MirrorStatus};
 use node::monitor::metrics::{self, Scrape, Sources, Upkeep};
 use node::monitor::{Diagnostics, Statistics};
-use node::server::{Listeners, Server, ServerError, UnixSocket, listen, raise_open_files};
 use node::statements::{QueryLimits, QueryParts, QueryService};
 use node::subscriber::{self, Delivery, Subscriber};
 use node::summary::Statements;

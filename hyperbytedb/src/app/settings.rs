@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use config::origins::AllowedOrigins;
 use config::{Config, Server};
+use http_server::layers::{OriginPolicy, Peers, ReceiveLimits, ShedLimits};
+use http_server::server::{Limits, Settings};
 use node::auth::{AuthSettings, Exposed};
-use node::layers::{OriginPolicy, Peers, ReceiveLimits, ShedLimits};
-use node::server::{Limits, Settings};
 use node::summary::Statements;
 use node::{continuous, subscriber, udp};
 use points::line_protocol::Precision;

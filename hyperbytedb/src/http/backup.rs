@@ -7,8 +7,15 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use chrono::DateTime;
+use http_server::server::BACKUP_TAKEN;
 use hyper::{Method, StatusCode};
 use metrics::gauge;
+use node::export::{
+    Asked, BROKEN_OFF, Each, FileContext, TimeUnit, days, expired_before, is_measurement_unknown,
+    write_digests, write_lines, write_parquet,
+};
+use node::statements::Chunk;
+use node::write::WriteError;
 use parking_lot::Mutex;
 use serde_json::json;
 use storage::backup::Backup;
@@ -20,13 +27,6 @@ use super::body::{AnswerBody, respond};
 use super::error::HttpError;
 use super::ping;
 use super::request::{Parameters, Received};
-use node::export::{
-    Asked, BROKEN_OFF, Each, FileContext, TimeUnit, days, expired_before, is_measurement_unknown,
-    write_digests, write_lines, write_parquet,
-};
-use node::server::BACKUP_TAKEN;
-use node::statements::Chunk;
-use node::write::WriteError;
 
 /// The number of concurrent backups. Each one retains files that could otherwise be deleted.
 const BACKUPS_MAX: usize = 4;

@@ -7,15 +7,15 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use flate2::read::MultiGzDecoder;
+use http_server::layers::BodyMemory;
 use hyper::body::{Body, Frame, SizeHint};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
+use node::statements::Chunk;
 use tokio::sync::mpsc;
 
 use super::Answer;
 use super::error::HttpError;
-use node::layers::BodyMemory;
-use node::statements::Chunk;
 
 /// The body of a response.
 #[derive(Debug)]

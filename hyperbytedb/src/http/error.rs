@@ -4,8 +4,16 @@
 //! later gets 503 with `Retry-After` and a JSON body, because some agents retry for ever on a body that is not JSON.
 
 use bytes::Bytes;
+use http_server::layers::{
+    Forged, HeadError, OriginError, OutcomeUnknown, Overloaded, RateLimited, ReceiveError, names,
+};
 use hyper::StatusCode;
 use hyper::header::{ALLOW, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
+use node::auth::{AuthError, Forbidden};
+use node::feed::FeedError;
+use node::prometheus::PrometheusError;
+use node::statements::StatementError;
+use node::write::WriteError;
 use proto::ClusterError;
 use query::error::QueryError;
 use storage::StorageError;
@@ -13,14 +21,6 @@ use storage::StorageError;
 use super::Answer;
 use super::body::respond;
 use super::format::Format;
-use node::auth::{AuthError, Forbidden};
-use node::feed::FeedError;
-use node::layers::{
-    Forged, HeadError, OriginError, OutcomeUnknown, Overloaded, RateLimited, ReceiveError, names,
-};
-use node::prometheus::PrometheusError;
-use node::statements::StatementError;
-use node::write::WriteError;
 
 /// An error that fails a whole request. Clients decide by its status and message whether to retry.
 #[derive(Debug, thiserror::Error)]

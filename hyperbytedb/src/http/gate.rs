@@ -2,9 +2,14 @@
 
 use std::sync::Arc;
 
+use http_server::layers::{Gate, HeadError, PeerCertificate, Peers};
 use hyper::header::{AUTHORIZATION, ORIGIN};
 use hyper::http::request::Parts;
 use hyper::{Method, Response};
+use node::auth::{AuthError, Credentials, Exposed, Forbidden, Identity, Person, Users};
+use node::feed::Cluster;
+use node::migration::COPY_USER;
+use node::monitor::Statistics;
 use storage::Engine;
 
 use super::body::AnswerBody;
@@ -14,11 +19,6 @@ use super::format::Format;
 use super::request::{Admitted, Parameters};
 use super::route::{self, Access};
 use super::routes::{check_head, count_answer, count_request};
-use node::auth::{AuthError, Credentials, Exposed, Forbidden, Identity, Person, Users};
-use node::feed::Cluster;
-use node::layers::{Gate, HeadError, PeerCertificate, Peers};
-use node::migration::COPY_USER;
-use node::monitor::Statistics;
 
 /// Requires credentials where a route needs them. Also refuses every request that can be refused by its head alone,
 /// before its body is read.

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use commands::import::{Answer as Decision, OPTIONS, Upload};
+use http_server::layers::Authorize;
 use hyper::StatusCode;
-use node::layers::Authorize;
 use node::write::{BodyFormat, WriteRequest, WriteService, check_current_name};
 use points::line_protocol::Precision;
 use serde_json::json;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use config::Config;
+use http_server::layers::{OriginError, OriginGuard};
 use hyper::header::ORIGIN;
 use hyper::{Method, Request};
-use node::layers::{OriginError, OriginGuard};
 use storage::{Engine, Schema};
 
 use super::Answer;

@@ -1,8 +1,8 @@
 //! `/ping`, `/health`, `/ready`, `/status`.
 
 use daemon::worker::PanickedWorkers;
+use http_server::layers::VERSION;
 use hyper::{Response, StatusCode};
-use node::layers::VERSION;
 use node::mirror::MirrorStatus;
 use node::monitor::Diagnostics;
 use storage::Engine;

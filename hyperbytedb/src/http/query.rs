@@ -3,8 +3,12 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use http_server::layers::{Authorize, OriginError, UnknownPage};
 use hyper::{Method, StatusCode};
 use influxql::{Params, parse_query_with_params};
+use node::statements::Chunk;
+use node::statements::{QueryRequest, QueryService};
+use node::summary::Statements;
 use query::encode::{Epoch, Options};
 use query::error::QueryError;
 use tower::{Service, ServiceExt};
@@ -18,10 +22,6 @@ use super::params::bound_params;
 use super::ping::no_content;
 use super::read_only;
 use super::request::{Parameters, Received};
-use node::layers::{Authorize, OriginError, UnknownPage};
-use node::statements::Chunk;
-use node::statements::{QueryRequest, QueryService};
-use node::summary::Statements;
 
 /// The default number of rows in a document with `chunked=true`.
 const CHUNK_ROWS: usize = 10_000;

@@ -1,14 +1,14 @@
 //! The contents of a request: its body, and its parameters from the URL and from a form body.
 
 use bytes::Bytes;
+use http_server::layers::{BodyMemory, Replicated, RequestId, query_of};
 use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Uri};
+use node::auth::Identity;
 
 use super::body::inflate;
 use super::error::HttpError;
-use node::auth::Identity;
-use node::layers::{BodyMemory, Replicated, RequestId, query_of};
 
 /// Bodies of at least this size are inflated on blocking threads, not on those that serve connections.
 const LARGE_BYTES: usize = 16 << 10;

@@ -3,6 +3,9 @@
 use std::convert::Infallible;
 use std::task::{Context, Poll};
 
+use http_server::layers::{
+    Finish, Finished, OutcomeUnknown, Overloaded, RateLimited, ReceiveError,
+};
 use hyper::header::{ACCEPT, CONNECTION, HeaderValue, ORIGIN};
 use hyper::{Request, Uri, Version};
 use tower::{BoxError, Layer, Service};
@@ -10,7 +13,6 @@ use tower::{BoxError, Layer, Service};
 use super::error::HttpError;
 use super::format::Format;
 use super::{Answer, cors};
-use node::layers::{Finish, Finished, OutcomeUnknown, Overloaded, RateLimited, ReceiveError};
 
 /// Wraps services in [`Rescue`].
 #[derive(Debug, Clone, Copy)]

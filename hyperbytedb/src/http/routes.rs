@@ -9,12 +9,12 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use daemon::worker::PanickedWorkers;
+use http_server::layers::{Authorize, UnknownPage};
 use hyper::header::ORIGIN;
 use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
 use node::continuous::ContinuousList;
 use node::feed::Cluster;
-use node::layers::{Authorize, UnknownPage};
 use node::migration::MigrationService;
 use node::mirror::MirrorStatus;
 use node::monitor::metrics::Scrape;

@@ -1,7 +1,15 @@
 //! `POST /write` and `POST /api/v2/write`.
 
+use http_server::layers::Authorize;
 use hyper::HeaderMap;
 use hyper::header::CONTENT_TYPE;
+use node::auth::{AuthError, Identity};
+use node::feed::Level;
+use node::migration::COPY_USER;
+use node::subscriber::PASSED;
+use node::write::{
+    BodyFormat, Consistency, WriteError, WriteRequest, WriteService, check_current_name,
+};
 use points::line_protocol::Precision;
 use storage::{Engine, MigratedWrite, OldNames, Origin, Version};
 use tower::{Service, ServiceExt};
@@ -11,14 +19,6 @@ use super::error::HttpError;
 use super::ping::no_content;
 use super::request::{Parameters, Received};
 use super::target::Target;
-use node::auth::{AuthError, Identity};
-use node::feed::Level;
-use node::layers::Authorize;
-use node::migration::COPY_USER;
-use node::subscriber::PASSED;
-use node::write::{
-    BodyFormat, Consistency, WriteError, WriteRequest, WriteService, check_current_name,
-};
 
 /// The header of writes that bring the history of another database.
 const IMPORTED: &str = "x-hyperbytedb-import";

@@ -249,7 +249,7 @@ fn clients_may_show_a_certificate_and_need_not() {
     let root = Authority::new(place.path(), "root");
     let peers = Authority::new(place.path(), "peers");
     let strangers = Authority::new(place.path(), "strangers");
-    let mut sandbox = Sandbox::new().with("logging", "level", "\"info,node=debug\"");
+    let mut sandbox = Sandbox::new().with("logging", "level", "\"info,http_server=debug\"");
     let pair = root.pair(place.path(), "server", FAST);
     with_pair(&mut sandbox, &pair.certificate, &pair.key);
     sandbox.set("server", "tls_client_ca_path", &quoted(&peers.certificate));

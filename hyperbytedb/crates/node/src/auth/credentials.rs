@@ -2,11 +2,11 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use http_server::layers::query_of;
 use hyper::header::AUTHORIZATION;
 use hyper::http::request::Parts;
 
 use super::AuthError;
-use crate::layers::query_of;
 
 /// The credentials of a request.
 #[derive(Clone, PartialEq, Eq)]

@@ -131,7 +131,7 @@ fn spawn(stream: Either<UnixStream, TcpStream>, cluster: Arc<Cluster>, secret: &
     let check = move |request: Request<()>| -> Result<Request<()>, Status> {
         let given = request.metadata().get(proto::frame::header::CLUSTER_SECRET);
         let given = given.map_or(&[][..], |given| given.as_encoded_bytes());
-        match crate::layers::same_secret(given, wanted.as_bytes()) {
+        match http_server::layers::same_secret(given, wanted.as_bytes()) {
             true => Ok(request),
             false => Err(Status::unauthenticated(
                 "the secret differs (cluster.secret): both processes of a node read one file",

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
+use http_server::layers::{Guarded, RequestId};
 use influxql::ast::{DeleteSeries, Query, SelectStatement, Statement};
 use query::context::QueryContext;
 use query::encode::Encode;
@@ -37,7 +38,6 @@ use super::shards::ShardIds;
 use super::stream::{CHUNKS_AHEAD, Chunk, ResultStream};
 use crate::auth::{Forbidden, Identity, Permit, authorize};
 use crate::feed::Changes;
-use crate::layers::{Guarded, RequestId};
 use crate::monitor::metrics::QueryLoad;
 use crate::monitor::{Diagnostics, Statistics, collect};
 use crate::summary::Statements;

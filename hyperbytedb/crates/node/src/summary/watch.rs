@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use http_server::layers::RequestId;
+use http_server::metric_cache::Labelled;
 use influxql::ParseError;
 use influxql::ast::Statement;
 use query::kind::kind_of;
@@ -10,8 +12,6 @@ use tracing::Span;
 use super::digest::Digest;
 use super::entries::{Entries, Outcome};
 use super::metrics::{self, Executions};
-use crate::labelled::Labelled;
-use crate::layers::RequestId;
 
 /// The maximum length of a statement's text in the log, in bytes.
 const LOGGED_BYTES_MAX: usize = 1024;

@@ -5,6 +5,8 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 
 use bytes::Bytes;
+use http_server::detach::Outlive;
+use http_server::layers::Guarded;
 use points::Batch;
 use points::columnar::{self, ColumnarError, ColumnarOptions};
 use points::line_protocol::{DecodeOptions, Decoded, Precision, decode_with_aliases};
@@ -17,9 +19,7 @@ use super::destination::Destination;
 use super::error::WriteError;
 use crate::auth::{Forbidden, Identity, may_write};
 use crate::feed::{Cluster, Level};
-use crate::layers::Guarded;
 use crate::monitor::{Statistics, metrics};
-use crate::outlive::Outlive;
 use crate::subscriber::Subscriber;
 
 /// Bodies of at least this size are decoded on blocking threads, not on those that serve connections.

@@ -2,13 +2,13 @@
 
 use std::fmt::Write;
 
+use http_server::layers::names as layers;
+use http_server::server;
 use storage::metrics as engine;
 
 use super::scrape::gauge;
 use super::{WRITE_BYTES, WRITE_SECONDS};
-use crate::layers::names as layers;
 use crate::mirror;
-use crate::server;
 use crate::summary::metrics as summary;
 
 /// The type of a metric. A histogram has the upper bounds of its buckets.

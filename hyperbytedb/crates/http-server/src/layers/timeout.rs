@@ -11,7 +11,7 @@ use tower::{BoxError, Layer, Service};
 use tracing::Instrument;
 
 use super::{Class, Classify};
-use crate::outlive::Outlive;
+use crate::detach::Outlive;
 
 /// The response took too long; the write may still succeed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

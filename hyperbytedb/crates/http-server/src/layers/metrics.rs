@@ -9,7 +9,7 @@ use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
 use tower::{Layer, Service};
 
 use super::{Finish, Finished, names};
-use crate::labelled::Labelled;
+use crate::metric_cache::Labelled;
 
 /// Route, method and status class.
 type Labels = [&'static str; 3];
