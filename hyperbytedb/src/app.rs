@@ -32,13 +32,13 @@ use http_server::server::{Listeners, Server, ServerError, UnixSocket, listen, ra
 use hyper::body::Body;
 use hyper::http::Extensions;
 use hyper::{HeaderMap, Request, Response, StatusCode, Version};
+use mirror::{BucketFiles, Mirror, MirrorError, MirrorStatus};
 use node::auth::Users;
 use node::continuous::{self, Backfills, ContinuousList, ContinuousQueries};
 use node::feed::{Changes, Cluster, FeedServer, FeedServerError};
 use node::first_start::{FirstStart, FirstStartError};
 use node::memory::GiveBack;
 use node::migration::MigrationService;
-use node::mirror::{BucketFiles, Mirror, MirrorError, MirrorStatus};
 use node::monitor::metrics::{self, Scrape, Sources, Upkeep};
 use node::monitor::{Diagnostics, Statistics};
 use node::statements::{QueryLimits, QueryParts, QueryService};

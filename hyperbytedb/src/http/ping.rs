@@ -3,7 +3,7 @@
 use daemon::worker::PanickedWorkers;
 use http_server::layers::VERSION;
 use hyper::{Response, StatusCode};
-use node::mirror::MirrorStatus;
+use mirror::MirrorStatus;
 use node::monitor::Diagnostics;
 use storage::Engine;
 

@@ -12,8 +12,8 @@ use config::Config;
 use config::MirrorSettings;
 use hyper::{Method, StatusCode};
 use influxql::quote_ident;
+use mirror::{MirrorError, Predecessors};
 use node::export::{Asked, write_lines};
-use node::mirror::{self, MirrorError, Predecessors};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use storage::backup::{self, Manifest, verify_copy};
 use storage::{

@@ -234,7 +234,14 @@ impl Config {
             otlp_endpoint: &self.logging.otlp_endpoint,
             otlp_sample_ratio: self.logging.otlp_sample_ratio,
             service: "hyperbytedb",
-            crates: &["http_server", "hyperbytedb", "node", "query", "storage"],
+            crates: &[
+                "http_server",
+                "hyperbytedb",
+                "mirror",
+                "node",
+                "query",
+                "storage",
+            ],
         }
     }
 

@@ -9,7 +9,6 @@ pub mod feed;
 pub mod first_start;
 pub mod memory;
 pub mod migration;
-pub mod mirror;
 pub mod monitor;
 pub mod prometheus;
 pub mod statements;

@@ -3,7 +3,6 @@
 use std::fmt::Write;
 
 use config::Config;
-use node::mirror;
 use s3::Bucket;
 use serde::Serialize;
 

@@ -8,7 +8,6 @@ use storage::metrics as engine;
 
 use super::scrape::gauge;
 use super::{WRITE_BYTES, WRITE_SECONDS};
-use crate::mirror;
 use crate::summary::metrics as summary;
 
 /// The type of a metric. A histogram has the upper bounds of its buckets.
