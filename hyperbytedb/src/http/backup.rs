@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use chrono::DateTime;
-use http_server::server::BACKUP_TAKEN;
-use hyper::{Method, StatusCode};
-use metrics::gauge;
-use node::export::{
+use export_formats::{
     Asked, BROKEN_OFF, Each, FileContext, TimeUnit, days, expired_before, is_measurement_unknown,
     write_digests, write_lines, write_parquet,
 };
+use http_server::server::BACKUP_TAKEN;
+use hyper::{Method, StatusCode};
+use metrics::gauge;
 use node::statements::Chunk;
 use node::write::WriteError;
 use parking_lot::Mutex;

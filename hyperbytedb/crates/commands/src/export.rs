@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Args;
+use export_formats::{BROKEN_OFF, LEFT_OUT};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use hyper::Method;
-use node::export::{BROKEN_OFF, LEFT_OUT};
 
 use super::connection::{Connection, encode_parameter};
 use super::output::{Failed, Partly, ended};

@@ -10,10 +10,10 @@ use bytes::Bytes;
 use clap::Args;
 use config::Config;
 use config::MirrorSettings;
+use export_formats::{Asked, write_lines};
 use hyper::{Method, StatusCode};
 use influxql::quote_ident;
 use mirror::{MirrorError, Predecessors};
-use node::export::{Asked, write_lines};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use storage::backup::{self, Manifest, verify_copy};
 use storage::{

@@ -23,8 +23,8 @@ use std::path::Path;
 
 use bytes::Bytes;
 use chrono::{DateTime, Utc};
+use export_formats::{ExportColumn, TimeUnit};
 use hyper::Method;
-use node::export::{ExportColumn, TimeUnit};
 use serde::de::DeserializeOwned;
 
 use self::day::{DayFile, FILE_NAME, directory_key};

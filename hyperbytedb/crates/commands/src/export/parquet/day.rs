@@ -6,8 +6,8 @@ use std::path::Path;
 
 use bytes::Bytes;
 use chrono::{DateTime, NaiveDate, Utc};
+use export_formats::{NO_POINTS, PARTITION_KEYS};
 use hyper::Method;
-use node::export::{NO_POINTS, PARTITION_KEYS};
 use percent_encoding::percent_decode_str;
 
 use crate::connection::{Session, encode_parameter};

@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use node::export::{ColumnSource, ColumnType, ExportColumn, TakenNames};
+use export_formats::{ColumnSource, ColumnType, ExportColumn, TakenNames};
 
 /// The columns that the files of a measurement may have.
 #[derive(Debug)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use node::export::{MeasurementColumns, PolicyLifetime};
+use export_formats::{MeasurementColumns, PolicyLifetime};
 use serde::Deserialize;
 
 use super::day::{DayFile, day_range};

@@ -15,7 +15,7 @@ use arrow_array::{Array, ArrayRef, BooleanArray, RecordBatch, new_null_array};
 use arrow_schema::{ArrowError, SchemaRef};
 use arrow_select::filter::filter_record_batch;
 use arrow_select::interleave::interleave;
-use node::export::{ColumnSource, ExportColumn, arrow_schema, writer_properties};
+use export_formats::{ColumnSource, ExportColumn, arrow_schema, writer_properties};
 use parquet::arrow::ArrowWriter;
 use tempfile::TempDir;
 

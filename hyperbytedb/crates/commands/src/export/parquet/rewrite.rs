@@ -11,7 +11,7 @@ use arrow_array::cast::AsArray;
 use arrow_array::types::{TimestampMicrosecondType, TimestampNanosecondType};
 use arrow_array::{Array, ArrayRef, RecordBatch, new_null_array};
 use arrow_schema::ArrowError;
-use node::export::{
+use export_formats::{
     COLUMNS_METADATA_KEY, ColumnType, ExportColumn, arrow_schema, writer_properties,
 };
 use parquet::arrow::ArrowWriter;

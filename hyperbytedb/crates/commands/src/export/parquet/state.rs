@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::rc::Rc;
 
-use node::export::{ExportColumn, PolicyLifetime};
+use export_formats::{ExportColumn, PolicyLifetime};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::day::DayFile;
