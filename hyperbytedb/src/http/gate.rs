@@ -6,9 +6,9 @@ use http_server::layers::{Gate, HeadError, PeerCertificate, Peers};
 use hyper::header::{AUTHORIZATION, ORIGIN};
 use hyper::http::request::Parts;
 use hyper::{Method, Response};
+use migration_protocol::COPY_USER;
 use node::auth::{AuthError, Credentials, Exposed, Forbidden, Identity, Person, Users};
 use node::feed::Cluster;
-use node::migration::COPY_USER;
 use node::monitor::Statistics;
 use storage::Engine;
 

@@ -4,6 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hyper::StatusCode;
+use migration_protocol::{
+    CloseRequest, CompleteRequest, CopyUserRequest, MeasurementDigests, RecordRequest,
+    StatusRequest, SurplusRequest,
+};
+use node::migration::MigrationService;
+use node::write::WriteError;
 use points::columnar::{self, ColumnarOptions};
 use points::line_protocol::Precision;
 use serde::de::DeserializeOwned;
@@ -14,12 +20,6 @@ use storage::{Engine, StorageError};
 use super::error::HttpError;
 use super::request::Received;
 use super::{Answer, ping, route};
-use node::migration::MigrationService;
-use node::migration::protocol::{
-    CloseRequest, CompleteRequest, CopyUserRequest, MeasurementDigests, RecordRequest,
-    StatusRequest, SurplusRequest,
-};
-use node::write::WriteError;
 
 /// # Errors
 /// When the operation is unknown, its body is invalid, or it fails.

@@ -3,9 +3,9 @@
 use http_server::layers::Authorize;
 use hyper::HeaderMap;
 use hyper::header::CONTENT_TYPE;
+use migration_protocol::COPY_USER;
 use node::auth::{AuthError, Identity};
 use node::feed::Level;
-use node::migration::COPY_USER;
 use node::subscriber::PASSED;
 use node::write::{
     BodyFormat, Consistency, WriteError, WriteRequest, WriteService, check_current_name,

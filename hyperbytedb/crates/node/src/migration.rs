@@ -5,24 +5,18 @@
 //! what clients have done meanwhile belongs to the storage engine (`storage::migration`).
 
 mod databases;
-pub mod protocol;
 mod source;
 mod status;
 mod users;
 
 use std::sync::Arc;
 
+use migration_protocol::{COPY_USER, Status, SyncRequest, SyncResponse};
 use storage::migration::{MigrationStep, RunRecord, Scope, SourceLink};
 use storage::{Change, Engine, MigrationError, Schema, StorageError, Version};
 
 use crate::auth;
 use crate::feed::{Changes, FeedError};
-pub use databases::describe_duration;
-use protocol::{Status, SyncRequest, SyncResponse};
-
-/// The user as which InfluxDB sends copies of its writes. InfluxDB publishes the password in `/debug/vars`, so the user
-/// has no privileges: `WRITE` would allow deletes. Its points only last until the next run.
-pub const COPY_USER: &str = "hyperbytedb_migration";
 
 /// How often the schema is planned anew, for the next stage or because a client has changed it.
 const PLANS_MAX: usize = 200;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use influxql::ast::{CreateContinuousQuery, MeasurementName, Source, Statement};
 use influxql::{parse_statement, quote_ident};
-use node::migration::protocol::{self, CloseRequest};
+use migration_protocol::CloseRequest;
 
 use super::super::connection::{ConnectionError, Session};
 use super::super::output::{Failed, Partly, count, print, time, warn};
@@ -120,7 +120,7 @@ impl Finish {
     fn finish_on_node(
         &self,
         api: &mut NodeApi,
-        status: &protocol::Status,
+        status: &migration_protocol::Status,
     ) -> Result<Vec<String>, Failed> {
         let obstacles: Vec<String> = api.call("obstacles", &())?;
         obstacles.iter().for_each(|obstacle| warn(obstacle));
@@ -159,7 +159,10 @@ fn redact(error: &ConnectionError) -> String {
 }
 
 /// Creates the continuous queries, and computes the time in which InfluxDB saw only some clients' points, or none.
-fn start_queries(session: &mut Session, status: &protocol::Status) -> Result<Vec<String>, Failed> {
+fn start_queries(
+    session: &mut Session,
+    status: &migration_protocol::Status,
+) -> Result<Vec<String>, Failed> {
     let databases = status
         .databases
         .values()

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::Method;
-use node::migration::protocol::{Status, StatusRequest};
+use migration_protocol::{Status, StatusRequest};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -4,8 +4,8 @@ use std::time::Instant;
 
 use clap::Args;
 use influxdb_files::{Database, RetentionPolicy};
-use node::migration::describe_duration;
-use node::migration::protocol::Status;
+use migration_protocol::Status;
+use migration_protocol::describe_duration;
 
 use super::super::output::{Failed, aligned, bytes, count, on_a_line, print, time};
 use super::Task;

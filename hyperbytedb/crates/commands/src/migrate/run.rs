@@ -5,7 +5,7 @@ use std::thread;
 
 use chrono::Utc;
 use clap::Args;
-use node::migration::protocol::{CompleteRequest, DatabaseStatus, Status, SyncResponse};
+use migration_protocol::{CompleteRequest, DatabaseStatus, Status, SyncResponse};
 use parking_lot::Mutex;
 use storage::Version;
 use storage::migration::{Outcome, Scope};

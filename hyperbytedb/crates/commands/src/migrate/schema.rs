@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use influxdb_files::{Database, RetentionPolicy, User};
-use node::migration::protocol::{SourceDatabase, SourceUser, Status, SyncRequest};
+use migration_protocol::{SourceDatabase, SourceUser, Status, SyncRequest};
 use storage::{PolicyChange, Privilege, Subscription};
 
 use super::selection::Selection;

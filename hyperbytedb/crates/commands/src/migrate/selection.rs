@@ -6,7 +6,7 @@ use chrono::{DateTime, Utc};
 use clap::Args;
 use influxdb_files::Schema;
 use influxql::{TIME_MAX, TIME_MIN};
-use node::migration::protocol::Status;
+use migration_protocol::Status;
 
 use super::super::output::Failed;
 use super::PROBE_DATABASE;

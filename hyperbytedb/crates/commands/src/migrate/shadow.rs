@@ -5,10 +5,8 @@ use std::time::{Duration, Instant};
 use clap::{Args, Subcommand};
 use influxdb_files::{Database, RetentionPolicy, Schema};
 use influxql::ast::{CreateSubscription, Statement};
-use node::migration::COPY_USER;
-use node::migration::protocol::{
-    CopyUserRequest, SourceDatabase, Status, SyncRequest, SyncResponse,
-};
+use migration_protocol::COPY_USER;
+use migration_protocol::{CopyUserRequest, SourceDatabase, Status, SyncRequest, SyncResponse};
 use observability::secrets::redact_urls_in;
 use url::Url;
 

@@ -5,7 +5,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::Path;
 
-use node::migration::protocol::Digest;
+use migration_protocol::Digest;
 use serde::{Deserialize, Serialize};
 use storage::migration::Outcome;
 

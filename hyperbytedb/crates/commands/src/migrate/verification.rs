@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use node::migration::protocol::{Digest, MeasurementDigests, SurplusRequest};
+use migration_protocol::{Digest, MeasurementDigests, SurplusRequest};
 use points::Table;
 use points::digest::visit_digests;
 use serde::{Deserialize, Serialize};

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use node::migration::protocol::{Digest, PolicyStatus, RecordRequest};
+use migration_protocol::{Digest, PolicyStatus, RecordRequest};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use storage::Version;

@@ -3,12 +3,11 @@
 //! Only objects that the migration has created are changed or dropped. A plan covers what can be decided from the
 //! present schema: the policies of a new database follow in the next one.
 
-use influxql::format_duration;
+use migration_protocol::{SourceDatabase, SyncRequest, describe_duration};
 use storage::migration::{MigratedDatabase, MigratedPolicy, Ownership};
 use storage::{Change, Database, Policy, PolicyChange, Schema, StorageError, Version};
 
 use super::Plan;
-use super::protocol::{SourceDatabase, SyncRequest};
 use super::source::is_older;
 
 /// Returns true if clients may have written into a policy of a database.
@@ -103,15 +102,6 @@ fn create_database(source: &SourceDatabase, record: &MigratedDatabase) -> Change
     Change::CreateDatabase {
         name: source.name.clone(),
         policy: first.cloned(),
-    }
-}
-
-/// A duration for people.
-#[must_use]
-pub fn describe_duration(duration_ns: i64) -> String {
-    match duration_ns {
-        0 => "INF".to_string(),
-        _ => format_duration(duration_ns),
     }
 }
 

@@ -4,9 +4,8 @@
 use std::collections::BTreeSet;
 
 use chrono::{DateTime, SecondsFormat};
+use migration_protocol::SyncRequest;
 use storage::Schema;
-
-use super::protocol::SyncRequest;
 
 /// The time of a backup is only known to the second.
 const PRECISION_NS: i64 = 1_000_000_000;

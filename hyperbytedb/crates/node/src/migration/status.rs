@@ -1,9 +1,8 @@
 //! Describes the databases of a node and their part in the migration.
 
+use migration_protocol::{DatabaseStatus, PolicyStatus, Status};
 use storage::Schema;
 use storage::migration::Ownership;
-
-use super::protocol::{DatabaseStatus, PolicyStatus, Status};
 
 /// `as_of_ns` is the time of the source that the caller wants to compare with.
 pub fn describe(schema: &Schema, as_of_ns: i64) -> Status {

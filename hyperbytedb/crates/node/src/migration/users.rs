@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
+use migration_protocol::COPY_USER;
+use migration_protocol::SourceUser;
 use storage::migration::{MigratedUser, Migration, Ownership};
 use storage::{Change, Privilege, Schema, StorageError, User};
 
-use super::protocol::SourceUser;
+use super::Plan;
 use super::source::is_older;
-use super::{COPY_USER, Plan};
 
 /// # Errors
 /// When no migration is open.

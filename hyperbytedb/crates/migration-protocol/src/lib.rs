@@ -2,10 +2,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use influxql::format_duration;
 use points::digest::ValueDigest;
 use serde::{Deserialize, Serialize};
 use storage::migration::{OriginDigests, RunRecord, Scope, VerifiedRange};
 use storage::{PolicyChange, Privilege, Subscription, Version};
+
+/// The user as which InfluxDB sends copies of its writes. InfluxDB publishes the password in `/debug/vars`, so the user
+/// has no privileges: `WRITE` would allow deletes. Its points only last until the next run.
+pub const COPY_USER: &str = "hyperbytedb_migration";
+
+/// A duration for people.
+#[must_use]
+pub fn describe_duration(duration_ns: i64) -> String {
+    match duration_ns {
+        0 => "INF".to_string(),
+        _ => format_duration(duration_ns),
+    }
+}
 
 /// The schema of the old server, as far as it is selected.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
