@@ -6,6 +6,7 @@ use proto::v1::{
     ChangeMembersRequest, CompareRequest, Comparison, DrainRequest, ListedMember, MembersRequest,
     NodeState, PeerStatus, RaftRole, StatusResponse, TableId,
 };
+use replication::{Cluster, FeedError};
 use serde_json::{Value, json};
 use storage::{Database, Schema, TableName};
 
@@ -13,7 +14,6 @@ use super::Answer;
 use super::error::HttpError;
 use super::ping;
 use super::request::Received;
-use node::feed::{Cluster, FeedError};
 
 /// The operation of a route below `/cluster/`, or of `/internal/drain`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -8,8 +8,8 @@ use hyper::http::request::Parts;
 use hyper::{Method, Response};
 use migration_protocol::COPY_USER;
 use node::auth::{AuthError, Credentials, Exposed, Forbidden, Identity, Person, Users};
-use node::feed::Cluster;
 use node::monitor::Statistics;
+use replication::Cluster;
 use storage::Engine;
 
 use super::body::AnswerBody;

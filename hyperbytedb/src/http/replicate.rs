@@ -3,16 +3,16 @@
 use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderValue};
+use node::write::WriteError;
 use proto::frame::{self, header};
 use proto::{ClusterError, ErrorCode, LogId};
+use replication::Cluster;
 use storage::{ReplicateRequest, Replicated};
 
 use super::Answer;
 use super::error::HttpError;
 use super::ping::{json, no_content};
 use super::request::Received;
-use node::feed::Cluster;
-use node::write::WriteError;
 
 /// Returns true if a request contains WAL entries.
 pub fn brings_entries(headers: &HeaderMap) -> bool {

@@ -15,13 +15,13 @@ use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
 use mirror::MirrorStatus;
 use node::continuous::ContinuousList;
-use node::feed::Cluster;
 use node::migration::MigrationService;
 use node::monitor::metrics::Scrape;
 use node::monitor::{Diagnostics, Statistics, vars};
 use node::statements::QueryService;
 use node::summary::Statements;
 use node::write::WriteService;
+use replication::Cluster;
 use storage::Engine;
 use tower::Service;
 

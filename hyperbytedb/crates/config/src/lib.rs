@@ -241,6 +241,7 @@ impl Config {
                 "mirror",
                 "node",
                 "query",
+                "replication",
                 "storage",
             ],
         }

@@ -14,10 +14,10 @@ use influxql::ast::Statement;
 use influxql::{parse_query, quote_ident, quote_string};
 use observability::secrets::redact_urls_in;
 use query::error::QueryError;
+use replication::Cluster;
 use storage::{Engine, StorageError};
 
 use crate::auth::Users;
-use crate::feed::Cluster;
 use crate::statements::QueryService;
 
 /// The directory in which the image looks for init scripts.

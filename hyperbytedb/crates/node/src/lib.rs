@@ -4,7 +4,6 @@
 pub mod auth;
 pub mod cardinality;
 pub mod continuous;
-pub mod feed;
 pub mod first_start;
 pub mod memory;
 pub mod migration;

@@ -12,11 +12,11 @@ mod users;
 use std::sync::Arc;
 
 use migration_protocol::{COPY_USER, Status, SyncRequest, SyncResponse};
+use replication::{Changes, FeedError};
 use storage::migration::{MigrationStep, RunRecord, Scope, SourceLink};
 use storage::{Change, Engine, MigrationError, Schema, StorageError, Version};
 
 use crate::auth;
-use crate::feed::{Changes, FeedError};
 
 /// How often the schema is planned anew, for the next stage or because a client has changed it.
 const PLANS_MAX: usize = 200;

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use chrono::{DateTime, SecondsFormat};
 use parking_lot::Mutex;
+use replication::Cluster;
 use serde_json::{Value, json};
 use storage::{Backfill, Engine};
 
 use super::plan::Candidate;
 use super::queries::{Id, Known, Queries};
-use crate::feed::Cluster;
 use crate::statements::backfills;
 
 /// Lists continuous queries. Cheap to clone.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use daemon::worker::Worker;
 use parking_lot::Mutex;
+use replication::Cluster;
 use storage::{Engine, LastRun};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
@@ -15,7 +16,6 @@ use super::queries::{Done, Failure, Id, Known, Queries};
 use super::runner::{Runner, failure};
 use super::sources::SourceTables;
 use crate::auth::Users;
-use crate::feed::Cluster;
 use crate::monitor::Statistics;
 use crate::statements::QueryService;
 

@@ -8,12 +8,12 @@ use query::error::QueryError;
 use query::expression::value::Value;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, count, text};
+use replication::Changes;
 use storage::{Backfill, BackfillRange, BackfillState, BackfillStep, Change, Engine, Schema};
 
 use super::continuous_queries::visible;
 use super::shards::rfc3339;
 use crate::auth::{Identity, authorize};
-use crate::feed::Changes;
 
 /// Starts the backfill of an existing continuous query.
 ///

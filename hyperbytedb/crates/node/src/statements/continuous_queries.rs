@@ -5,12 +5,12 @@ use influxql::parse_query;
 use query::error::QueryError;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, text};
+use replication::Changes;
 use storage::{BackfillStep, Change, ContinuousQuery, Database, Engine, Schema, Version};
 
 use super::backfills;
 use super::names::{check_policies, check_target, complete_names};
 use crate::auth::{Identity, may_see};
-use crate::feed::Changes;
 
 /// The maximum number of continuous queries in all databases together: as many as the nodes of a cluster can tell each
 /// other about.

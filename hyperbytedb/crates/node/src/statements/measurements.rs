@@ -10,11 +10,11 @@ use query::context::QueryContext;
 use query::error::QueryError;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, count};
+use replication::Changes;
 use storage::{CastReport, Change, DeclaredType, Engine, FieldChange, LossyValue, Schema};
 
 use super::names::measurement_not_found;
 use super::renames::rename_measurement;
-use crate::feed::Changes;
 
 /// Executes `ALTER MEASUREMENT`. After a rename, writes to the old name are forwarded for `forward_ns`.
 ///

@@ -3,10 +3,10 @@
 use influxql::ast::{CreateContinuousQuery, MeasurementName, SelectStatement, Statement};
 use influxql::parse_statement;
 use query::error::QueryError;
+use replication::Changes;
 use storage::{BackfillState, Change, MeasurementRename, NameChange, QueryEdit, Schema};
 
 use super::names::{check_measurement_name, check_name, each_measurement, measurement_not_found};
-use crate::feed::Changes;
 
 /// Renames a database. Writes to the old name are forwarded for `forward_ns`.
 ///

@@ -12,6 +12,7 @@ use query::context::QueryContext;
 use query::error::QueryError;
 use query::output::SeriesChunk;
 use regex::Regex;
+use replication::Changes;
 use storage::{Change, Engine, MeasurementScope, PolicyChange, SeriesPredicate, Table};
 
 use super::measurements::check_writable_type;
@@ -19,7 +20,6 @@ use super::names::{check_name, check_not_old_database, check_not_old_measurement
 use super::shards::ShardIds;
 use super::{backfills, continuous_queries, measurements, renames, subscriptions, users};
 use crate::auth::Identity;
-use crate::feed::Changes;
 
 /// The context of schema statements.
 #[derive(Clone, Copy)]

@@ -8,9 +8,8 @@ use parking_lot::Mutex;
 use query::error::QueryError;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, count, text};
+use replication::Changes;
 use storage::{Change, Engine, MeasurementScope, SeriesPredicate};
-
-use crate::feed::Changes;
 
 /// A shard group with its only shard.
 #[derive(Debug, Clone, PartialEq, Eq)]

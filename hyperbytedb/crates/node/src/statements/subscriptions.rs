@@ -6,10 +6,9 @@ use query::error::QueryError;
 use query::expression::value::Value;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, text};
+use replication::Changes;
 use storage::{Change, Database, Engine, Subscription};
 use url::Url;
-
-use crate::feed::Changes;
 
 /// The maximum number of subscriptions of a database, whose record is written again for each new one.
 const SUBSCRIPTIONS_MAX: usize = 2_000;

@@ -6,10 +6,10 @@ use query::error::QueryError;
 use query::expression::value::Value;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, text};
+use replication::Changes;
 use storage::{Change, Engine, Privilege, StorageError};
 
 use crate::auth;
-use crate::feed::Changes;
 
 /// Creates a user. Creating the same user again succeeds.
 ///

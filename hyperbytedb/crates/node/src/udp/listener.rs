@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use points::line_protocol::Precision;
 use points::{Batch, DecodeOptions, decode};
+use replication::Changes;
 use socket2::SockRef;
 use storage::{Change, Engine, OldNames};
 use tokio::net::UdpSocket;
@@ -14,7 +15,6 @@ use tokio::time::Instant;
 
 use super::batch::Collected;
 use crate::auth::Identity;
-use crate::feed::Changes;
 use crate::monitor::Statistics;
 use crate::write::{Destination, WriteError, WriteService};
 

@@ -1,10 +1,10 @@
 //! The errors of writes, with InfluxDB's messages.
 
 use points::line_protocol::InvalidPrecision;
+use replication::FeedError;
 use storage::StorageError;
 
 use crate::auth::Forbidden;
-use crate::feed::FeedError;
 
 /// The reason why a write was refused, fully or partially.
 #[derive(Debug, thiserror::Error)]

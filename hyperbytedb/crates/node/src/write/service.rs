@@ -10,6 +10,7 @@ use http_server::layers::Guarded;
 use points::Batch;
 use points::columnar::{self, ColumnarError, ColumnarOptions};
 use points::line_protocol::{DecodeOptions, Decoded, Precision, decode_with_aliases};
+use replication::{Cluster, Level};
 use storage::{Engine, MeasurementNames, MigratedWrite, OldNames, Origin, WriteReport};
 use tokio::runtime::Handle;
 use tower::Service;
@@ -18,7 +19,6 @@ use tracing::Instrument;
 use super::destination::Destination;
 use super::error::WriteError;
 use crate::auth::{Forbidden, Identity, may_write};
-use crate::feed::{Cluster, Level};
 use crate::monitor::{Statistics, metrics};
 use crate::subscriber::Subscriber;
 

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use daemon::worker::Worker;
 use parking_lot::Mutex;
+use replication::{Changes, Cluster};
 use storage::{Backfill, BackfillState, BackfillStep, Engine, Schema, Version};
 use tokio::time::sleep;
 
@@ -19,7 +20,6 @@ use crate::continuous::definition::Definition;
 use crate::continuous::queries::{Cause, Failure, Id, Queries};
 use crate::continuous::run::Settings;
 use crate::continuous::runner::{Runner, Written, failure};
-use crate::feed::{Changes, Cluster};
 use crate::statements::{QueryService, backfills};
 
 /// The longest time after which a running step notices that its backfill was cancelled.
