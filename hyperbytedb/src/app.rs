@@ -19,6 +19,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use auth::Users;
 use bytes::Bytes;
 use chdb::{ChdbError, Pool};
 use config::Config;
@@ -33,7 +34,6 @@ use hyper::body::Body;
 use hyper::http::Extensions;
 use hyper::{HeaderMap, Request, Response, StatusCode, Version};
 use mirror::{BucketFiles, Mirror, MirrorError, MirrorStatus};
-use node::auth::Users;
 use node::continuous::{self, Backfills, ContinuousList, ContinuousQueries};
 use node::first_start::{FirstStart, FirstStartError};
 use node::memory::GiveBack;

@@ -10,13 +10,13 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
+use auth::Identity;
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use tower::ServiceExt;
 
 use super::*;
 use crate::http::{Admitted, AnswerBody, Parameters};
-use node::auth::Identity;
 
 /// The same allocator as in a node.
 #[global_allocator]

@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
+use auth::{AuthSettings, Exposed};
 use config::origins::AllowedOrigins;
 use config::{Config, Server};
 use http_server::layers::{OriginPolicy, Peers, ReceiveLimits, ShedLimits};
 use http_server::server::{Limits, Settings};
-use node::auth::{AuthSettings, Exposed};
 use node::summary::Statements;
 use node::{continuous, subscriber, udp};
 use points::line_protocol::Precision;

@@ -1,10 +1,12 @@
 //! `/api/v2/buckets`: presents each retention policy of each database as a bucket of InfluxDB 2.x. The name of a
 //! bucket, which is also its id, is `database/policy`.
 
+use auth::{Identity, authorize, may_read};
 use hyper::{Method, StatusCode};
 use influxql::ast::{
     AlterRetentionPolicy, CreateDatabase, CreateRetentionPolicy, PolicyOptions, Query, Statement,
 };
+use node::statements::QueryService;
 use percent_encoding::percent_decode_str;
 use query::error::QueryError;
 use serde::Deserialize;
@@ -18,8 +20,6 @@ use super::ping::json;
 use super::request::{Parameters, Received};
 use super::route;
 use super::target::Target;
-use node::auth::{Identity, authorize, may_read};
-use node::statements::QueryService;
 
 const NS_PER_SECOND: i64 = 1_000_000_000;
 /// The default number of buckets in a response.

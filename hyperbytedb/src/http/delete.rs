@@ -1,5 +1,6 @@
 //! `POST /api/v2/delete`: deletes the points of a bucket by time range and tags.
 
+use auth::{Identity, may_write};
 use chrono::DateTime;
 use hyper::{Response, StatusCode};
 use influxql::ast::{
@@ -7,6 +8,7 @@ use influxql::ast::{
 };
 use influxql::deeper;
 use influxql::parse_query;
+use node::statements::QueryService;
 use query::error::QueryError;
 use serde::Deserialize;
 use storage::Engine;
@@ -16,8 +18,6 @@ use super::body::AnswerBody;
 use super::error::HttpError;
 use super::request::{Parameters, Received};
 use super::target::Target;
-use node::auth::{Identity, may_write};
-use node::statements::QueryService;
 
 /// The name of the measurement in predicates of InfluxDB 2.x.
 const MEASUREMENT: &str = "_measurement";

@@ -3,13 +3,13 @@
 //! Use 4xx only for a request that can never succeed, because agents drop a batch on it. A request that may succeed
 //! later gets 503 with `Retry-After` and a JSON body, because some agents retry for ever on a body that is not JSON.
 
+use auth::{AuthError, Forbidden};
 use bytes::Bytes;
 use http_server::layers::{
     Forged, HeadError, OriginError, OutcomeUnknown, Overloaded, RateLimited, ReceiveError, names,
 };
 use hyper::StatusCode;
 use hyper::header::{ALLOW, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
-use node::auth::{AuthError, Forbidden};
 use node::prometheus::PrometheusError;
 use node::statements::StatementError;
 use node::write::WriteError;

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use auth::{AuthError, Credentials, Exposed, Forbidden, Identity, Person, Users};
 use http_server::layers::{Gate, HeadError, PeerCertificate, Peers};
 use hyper::header::{AUTHORIZATION, ORIGIN};
 use hyper::http::request::Parts;
 use hyper::{Method, Response};
 use migration_protocol::COPY_USER;
-use node::auth::{AuthError, Credentials, Exposed, Forbidden, Identity, Person, Users};
 use node::monitor::Statistics;
 use replication::Cluster;
 use storage::Engine;

@@ -1,7 +1,13 @@
 //! `POST /api/v1/prom/write` and `/api/v1/prom/read`.
 
+use auth::{Identity, may_read};
 use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, StatusCode};
+use node::prometheus::{
+    ReadRequest, SymbolRequest, WriteRequest, answer, batch_of, decode, encode,
+};
+use node::statements::QueryService;
+use node::write::{Destination, WriteService};
 use query::error::QueryError;
 use storage::{Engine, OldNames};
 
@@ -11,12 +17,6 @@ use super::error::HttpError;
 use super::ping::no_content;
 use super::request::{Parameters, Received};
 use super::target::Target;
-use node::auth::{Identity, may_read};
-use node::prometheus::{
-    ReadRequest, SymbolRequest, WriteRequest, answer, batch_of, decode, encode,
-};
-use node::statements::QueryService;
-use node::write::{Destination, WriteService};
 
 /// Stores the samples of a remote write. NaN and infinite values are skipped, because an error would make Prometheus
 /// repeat the request for ever.

@@ -1,11 +1,11 @@
 //! The contents of a request: its body, and its parameters from the URL and from a form body.
 
+use auth::Identity;
 use bytes::Bytes;
 use http_server::layers::{BodyMemory, Replicated, RequestId, query_of};
 use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Uri};
-use node::auth::Identity;
 
 use super::body::inflate;
 use super::error::HttpError;

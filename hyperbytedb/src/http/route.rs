@@ -1,8 +1,8 @@
 //! The single table of routes. The layers, the gate, the metrics and the manual all use it.
 
+use auth::Exposed;
 use http_server::layers::Class;
 use hyper::{HeaderMap, Method};
-use node::auth::Exposed;
 use node::monitor::{Counter, Statistics};
 
 use super::cluster::Operation;

@@ -1,11 +1,11 @@
 //! The target of a request: a database and one of its policies.
 
+use auth::{Identity, may_write};
+use node::write::WriteError;
 use storage::Engine;
 
 use super::error::HttpError;
 use super::request::Parameters;
-use node::auth::{Identity, may_write};
-use node::write::WriteError;
 
 /// A database and, if the request names one, a policy.
 #[derive(Debug, Clone, PartialEq, Eq)]

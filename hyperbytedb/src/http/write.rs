@@ -1,10 +1,10 @@
 //! `POST /write` and `POST /api/v2/write`.
 
+use auth::{AuthError, Identity};
 use http_server::layers::Authorize;
 use hyper::HeaderMap;
 use hyper::header::CONTENT_TYPE;
 use migration_protocol::COPY_USER;
-use node::auth::{AuthError, Identity};
 use node::subscriber::PASSED;
 use node::write::{
     BodyFormat, Consistency, WriteError, WriteRequest, WriteService, check_current_name,

@@ -235,6 +235,7 @@ impl Config {
             otlp_sample_ratio: self.logging.otlp_sample_ratio,
             service: "hyperbytedb",
             crates: &[
+                "auth",
                 "export_formats",
                 "http_server",
                 "hyperbytedb",

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use auth::Users;
 use config::bootstrap::USERS;
 use influxql::ast::Statement;
 use influxql::{parse_query, quote_ident, quote_string};
@@ -17,7 +18,6 @@ use query::error::QueryError;
 use replication::Cluster;
 use storage::{Engine, StorageError};
 
-use crate::auth::Users;
 use crate::statements::QueryService;
 
 /// The directory in which the image looks for init scripts.

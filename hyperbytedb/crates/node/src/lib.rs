@@ -1,7 +1,6 @@
 //! The parts of a node other than its HTTP routes: the write and query services, the layers around them, and the
 //! background workers.
 
-pub mod auth;
 pub mod cardinality;
 pub mod continuous;
 pub mod first_start;

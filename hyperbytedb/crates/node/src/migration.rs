@@ -16,8 +16,6 @@ use replication::{Changes, FeedError};
 use storage::migration::{MigrationStep, RunRecord, Scope, SourceLink};
 use storage::{Change, Engine, MigrationError, Schema, StorageError, Version};
 
-use crate::auth;
-
 /// How often the schema is planned anew, for the next stage or because a client has changed it.
 const PLANS_MAX: usize = 200;
 

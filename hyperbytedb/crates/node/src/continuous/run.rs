@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use auth::Users;
 use daemon::worker::Worker;
 use parking_lot::Mutex;
 use replication::Cluster;
@@ -15,7 +16,6 @@ use super::plan::{Plan, Run, plan};
 use super::queries::{Done, Failure, Id, Known, Queries};
 use super::runner::{Runner, failure};
 use super::sources::SourceTables;
-use crate::auth::Users;
 use crate::monitor::Statistics;
 use crate::statements::QueryService;
 

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use auth::{Users, authorize};
 use influxql::ast::{Query, SelectStatement, Statement};
 use query::error::QueryError;
 
 use super::queries::{Cause, Failure, Id};
-use crate::auth::{Users, authorize};
 use crate::statements::{QueryService, spawn_query};
 
 /// Runs continuous queries, for their schedule and for backfills.

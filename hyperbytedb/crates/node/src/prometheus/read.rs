@@ -1,5 +1,6 @@
 //! Executes a remote read as `SELECT value FROM … GROUP BY *`.
 
+use auth::Identity;
 use influxql::ast::{
     BinaryOp, DataType, Expr, Field, Measurement, MeasurementName, SelectStatement, Source,
     WildcardKind,
@@ -13,7 +14,6 @@ use super::messages::{
     TimeSeries,
 };
 use super::{NAME_LABEL, PrometheusError, VALUE_FIELD};
-use crate::auth::Identity;
 use crate::statements::QueryService;
 
 /// The maximum number of samples in a response, which is Prometheus' own limit for a remote read.

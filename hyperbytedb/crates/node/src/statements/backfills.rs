@@ -2,6 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
+use auth::{Identity, authorize};
 use influxql::ast::{CreateContinuousQuery, Expr, Query, Statement};
 use influxql::{parse_statement, quote_ident, split_condition};
 use query::error::QueryError;
@@ -13,7 +14,6 @@ use storage::{Backfill, BackfillRange, BackfillState, BackfillStep, Change, Engi
 
 use super::continuous_queries::visible;
 use super::shards::rfc3339;
-use crate::auth::{Identity, authorize};
 
 /// Starts the backfill of an existing continuous query.
 ///

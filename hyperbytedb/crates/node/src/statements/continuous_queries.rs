@@ -1,5 +1,6 @@
 //! `CREATE`, `DROP` and `SHOW CONTINUOUS QUERIES`; `continuous/` runs them.
 
+use auth::{Identity, may_see};
 use influxql::ast::{CreateContinuousQuery, Statement};
 use influxql::parse_query;
 use query::error::QueryError;
@@ -10,7 +11,6 @@ use storage::{BackfillStep, Change, ContinuousQuery, Database, Engine, Schema, V
 
 use super::backfills;
 use super::names::{check_policies, check_target, complete_names};
-use crate::auth::{Identity, may_see};
 
 /// The maximum number of continuous queries in all databases together: as many as the nodes of a cluster can tell each
 /// other about.

@@ -1,8 +1,7 @@
 //! Errors that fail a whole request. Errors of single statements are part of the response instead.
 
+use auth::Forbidden;
 use query::error::QueryError;
-
-use crate::auth::Forbidden;
 
 /// The error of a whole request.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]

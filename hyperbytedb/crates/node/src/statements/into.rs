@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicU64;
 
 use arrow_array::{Array, Int64Array};
 use arrow_buffer::ScalarBuffer;
+use auth::{Identity, Permit};
 use influxql::ast::{Measurement, MeasurementName, SelectStatement};
 use points::{Batch, FieldColumn, Strings, Table, TagSet, Values};
 use query::context::QueryContext;
@@ -16,7 +17,6 @@ use query::output::{SeriesChunk, SeriesKey, StatementOutput};
 use tokio::runtime::Handle;
 
 use super::service::QueryService;
-use crate::auth::{Identity, Permit};
 use crate::write::{Destination, WriteError};
 
 /// The number of points per write, as in InfluxDB. Larger batches help because each write waits for the disk.

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
+use auth::Permit;
 use bytes::Bytes;
 use influxql::ast::{MeasurementName, Query, Source, Statement};
 use query::context::QueryContext;
@@ -30,7 +31,6 @@ use super::running::RunningGuard;
 use super::service::{QueryRequest, QueryService};
 use super::stream::{CHUNK_BYTES, ResultStream};
 use super::users;
-use crate::auth::Permit;
 
 /// The limits of a request that is executed inline, on the thread that received it.
 pub struct InlineBudget {

@@ -5,13 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use auth::{Identity, may_see};
 use influxql::ast::Query;
 use parking_lot::Mutex;
 use query::expression::value::Value;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, count, text};
-
-use crate::auth::{Identity, may_see};
 
 /// All running requests of a process.
 #[derive(Debug, Default)]
@@ -129,7 +128,7 @@ fn rounded(duration: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::auth::Person;
+    use auth::Person;
     use storage::Privilege;
 
     fn register(queries: &Arc<RunningQueries>, flag: &Arc<AtomicBool>) -> RunningGuard {

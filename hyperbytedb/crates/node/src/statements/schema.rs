@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use auth::Identity;
 use influxql::ast::{
     BinaryOp, CreateDatabase, DataType, DeleteSeries, Expr, MeasurementName, PolicyOptions, Source,
     Statement,
@@ -19,7 +20,6 @@ use super::measurements::check_writable_type;
 use super::names::{check_name, check_not_old_database, check_not_old_measurement};
 use super::shards::ShardIds;
 use super::{backfills, continuous_queries, measurements, renames, subscriptions, users};
-use crate::auth::Identity;
 
 /// The context of schema statements.
 #[derive(Clone, Copy)]

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
+use auth::{Forbidden, Identity, Permit, authorize};
 use http_server::layers::{Guarded, RequestId};
 use influxql::ast::{DeleteSeries, Query, SelectStatement, Statement};
 use query::context::QueryContext;
@@ -37,7 +38,6 @@ use super::running::RunningQueries;
 use super::schema;
 use super::shards::ShardIds;
 use super::stream::{CHUNKS_AHEAD, Chunk, ResultStream};
-use crate::auth::{Forbidden, Identity, Permit, authorize};
 use crate::monitor::metrics::QueryLoad;
 use crate::monitor::{Diagnostics, Statistics, collect};
 use crate::summary::Statements;

@@ -9,8 +9,6 @@ use query::output::table::{TableBuilder, text};
 use replication::Changes;
 use storage::{Change, Engine, Privilege, StorageError};
 
-use crate::auth;
-
 /// Creates a user. Creating the same user again succeeds.
 ///
 /// # Errors

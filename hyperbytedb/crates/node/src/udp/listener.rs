@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use auth::Identity;
 use points::line_protocol::Precision;
 use points::{Batch, DecodeOptions, decode};
 use replication::Changes;
@@ -14,7 +15,6 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::batch::Collected;
-use crate::auth::Identity;
 use crate::monitor::Statistics;
 use crate::write::{Destination, WriteError, WriteService};
 

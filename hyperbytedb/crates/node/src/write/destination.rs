@@ -1,9 +1,9 @@
 //! Resolves the database that a write names, and authorizes the write for that database under the same lock.
 
+use auth::{Identity, may_write};
 use storage::{DatabasePin, MeasurementNames, OldNames, Schema, WriteOptions};
 
 use super::error::WriteError;
-use crate::auth::{Identity, may_write};
 
 /// Where the points of a write go.
 #[derive(Debug, Clone)]

@@ -1,10 +1,9 @@
 //! The errors of writes, with InfluxDB's messages.
 
+use auth::Forbidden;
 use points::line_protocol::InvalidPrecision;
 use replication::FeedError;
 use storage::StorageError;
-
-use crate::auth::Forbidden;
 
 /// The reason why a write was refused, fully or partially.
 #[derive(Debug, thiserror::Error)]

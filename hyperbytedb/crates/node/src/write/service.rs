@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Instant;
 
+use auth::{Forbidden, Identity, may_write};
 use bytes::Bytes;
 use http_server::detach::Outlive;
 use http_server::layers::Guarded;
@@ -18,7 +19,6 @@ use tracing::Instrument;
 
 use super::destination::Destination;
 use super::error::WriteError;
-use crate::auth::{Forbidden, Identity, may_write};
 use crate::monitor::{Statistics, metrics};
 use crate::subscriber::Subscriber;
 

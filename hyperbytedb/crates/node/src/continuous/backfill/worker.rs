@@ -7,6 +7,7 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use auth::Users;
 use daemon::worker::Worker;
 use parking_lot::Mutex;
 use replication::{Changes, Cluster};
@@ -15,7 +16,6 @@ use tokio::time::sleep;
 
 use super::prepare::{Step, prepare};
 use super::step::Pace;
-use crate::auth::Users;
 use crate::continuous::definition::Definition;
 use crate::continuous::queries::{Cause, Failure, Id, Queries};
 use crate::continuous::run::Settings;

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use storage::Privilege;
 
 use super::*;
-use crate::auth::Person;
+use crate::Person;
 
 fn person(admin: bool, privileges: &[(&str, Privilege)]) -> Identity {
     let privileges = privileges.iter().map(|(name, p)| ((*name).to_string(), *p));
