@@ -23,6 +23,7 @@ use auth::Users;
 use bytes::Bytes;
 use chdb::{ChdbError, Pool};
 use config::Config;
+use continuous_queries::{Backfills, ContinuousList, ContinuousQueries};
 use daemon::worker::Workers;
 use http_server::layers::{
     AuthenticateLayer, AuthorizeLayer, CheckOriginLayer, DrainLayer, IdentifyLayer, InFlight,
@@ -34,7 +35,6 @@ use hyper::body::Body;
 use hyper::http::Extensions;
 use hyper::{HeaderMap, Request, Response, StatusCode, Version};
 use mirror::{BucketFiles, Mirror, MirrorError, MirrorStatus};
-use node::continuous::{self, Backfills, ContinuousList, ContinuousQueries};
 use node::first_start::{FirstStart, FirstStartError};
 use node::memory::GiveBack;
 use node::migration::MigrationService;
@@ -326,7 +326,7 @@ struct Components {
     diagnostics: Arc<Diagnostics>,
     statements: Arc<Statements>,
     /// The state of the continuous queries.
-    continuous: Arc<Mutex<continuous::Queries>>,
+    continuous: Arc<Mutex<continuous_queries::Queries>>,
 }
 
 impl Components {

@@ -9,7 +9,7 @@ use config::{Config, Server};
 use http_server::layers::{OriginPolicy, Peers, ReceiveLimits, ShedLimits};
 use http_server::server::{Limits, Settings};
 use node::summary::Statements;
-use node::{continuous, subscriber, udp};
+use node::{subscriber, udp};
 use points::line_protocol::Precision;
 use query::read::Executor;
 
@@ -83,10 +83,10 @@ pub fn subscriptions(config: &Config) -> Option<subscriber::Settings> {
 
 /// The settings of continuous queries, if these are on.
 #[must_use]
-pub fn continuous(config: &Config) -> Option<continuous::Settings> {
+pub fn continuous(config: &Config) -> Option<continuous_queries::Settings> {
     let keys = &config.continuous_queries;
     let time = |text: &str| config::duration(text).unwrap_or_default();
-    keys.enabled.then(|| continuous::Settings {
+    keys.enabled.then(|| continuous_queries::Settings {
         run_interval: time(&keys.run_interval),
         concurrent_max: keys.max_concurrent,
         timeout: config::duration(&keys.timeout),

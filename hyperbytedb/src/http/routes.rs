@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use continuous_queries::ContinuousList;
 use daemon::worker::PanickedWorkers;
 use http_server::layers::{Authorize, UnknownPage};
 use hyper::header::ORIGIN;
 use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
 use mirror::MirrorStatus;
-use node::continuous::ContinuousList;
 use node::migration::MigrationService;
 use node::monitor::metrics::Scrape;
 use node::monitor::{Diagnostics, Statistics, vars};

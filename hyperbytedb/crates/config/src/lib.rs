@@ -236,6 +236,7 @@ impl Config {
             service: "hyperbytedb",
             crates: &[
                 "auth",
+                "continuous_queries",
                 "export_formats",
                 "http_server",
                 "hyperbytedb",

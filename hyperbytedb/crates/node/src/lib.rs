@@ -2,7 +2,6 @@
 //! background workers.
 
 pub mod cardinality;
-pub mod continuous;
 pub mod first_start;
 pub mod memory;
 pub mod migration;

@@ -14,12 +14,12 @@ mod request;
 mod running;
 mod schema;
 mod service;
-pub(crate) mod shards;
+pub mod shards;
 mod stream;
 mod subscriptions;
 mod users;
 
 pub use error::StatementError;
-pub(crate) use query_thread::spawn as spawn_query;
+pub use query_thread::spawn as spawn_query;
 pub use service::{QueryLimits, QueryParts, QueryRequest, QueryService};
 pub use stream::Chunk;

@@ -1,4 +1,4 @@
-//! `BACKFILL CONTINUOUS QUERY`, `KILL BACKFILL` and `SHOW BACKFILLS`; `continuous/backfill` computes them.
+//! `BACKFILL CONTINUOUS QUERY`, `KILL BACKFILL` and `SHOW BACKFILLS`; the crate `continuous-queries` computes them.
 
 use std::collections::{HashMap, HashSet};
 

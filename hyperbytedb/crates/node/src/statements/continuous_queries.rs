@@ -1,4 +1,4 @@
-//! `CREATE`, `DROP` and `SHOW CONTINUOUS QUERIES`; `continuous/` runs them.
+//! `CREATE`, `DROP` and `SHOW CONTINUOUS QUERIES`; the crate `continuous-queries` runs them.
 
 use auth::{Identity, may_see};
 use influxql::ast::{CreateContinuousQuery, Statement};

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use auth::Users;
 use daemon::worker::Worker;
+use node::statements::{QueryService, backfills};
 use parking_lot::Mutex;
 use replication::{Changes, Cluster};
 use storage::{Backfill, BackfillState, BackfillStep, Engine, Schema, Version};
@@ -16,11 +17,10 @@ use tokio::time::sleep;
 
 use super::prepare::{Step, prepare};
 use super::step::Pace;
-use crate::continuous::definition::Definition;
-use crate::continuous::queries::{Cause, Failure, Id, Queries};
-use crate::continuous::run::Settings;
-use crate::continuous::runner::{Runner, Written, failure};
-use crate::statements::{QueryService, backfills};
+use crate::definition::Definition;
+use crate::queries::{Cause, Failure, Id, Queries};
+use crate::run::Settings;
+use crate::runner::{Runner, Written, failure};
 
 /// The longest time after which a running step notices that its backfill was cancelled.
 const NOTICE: Duration = Duration::from_secs(1);

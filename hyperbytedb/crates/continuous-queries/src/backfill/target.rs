@@ -5,9 +5,9 @@ use std::ops::Range;
 use influxql::ast::MeasurementName;
 use storage::{Engine, Result, TableName};
 
-use crate::continuous::definition::Definition;
-use crate::continuous::schedule::Schedule;
-use crate::continuous::sources::{SourceTables, policy};
+use crate::definition::Definition;
+use crate::schedule::Schedule;
+use crate::sources::{SourceTables, policy};
 
 /// The earliest time of points that the target of the query accepts at `now`.
 #[must_use]

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use auth::Users;
 use daemon::worker::Worker;
+use node::monitor::Statistics;
+use node::statements::QueryService;
 use parking_lot::Mutex;
 use replication::Cluster;
 use storage::{Engine, LastRun};
@@ -16,8 +18,6 @@ use super::plan::{Plan, Run, plan};
 use super::queries::{Done, Failure, Id, Known, Queries};
 use super::runner::{Runner, failure};
 use super::sources::SourceTables;
-use crate::monitor::Statistics;
-use crate::statements::QueryService;
 
 /// The limits and intervals of continuous queries.
 #[derive(Debug, Clone, Copy)]

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use auth::{Users, authorize};
 use influxql::ast::{Query, SelectStatement, Statement};
+use node::statements::{QueryService, spawn_query};
 use query::error::QueryError;
 
 use super::queries::{Cause, Failure, Id};
-use crate::statements::{QueryService, spawn_query};
 
 /// Runs continuous queries, for their schedule and for backfills.
 #[derive(Clone)]

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use influxql::MATH_FUNCTIONS;
 use influxql::ast::{Expr, Fill, SelectStatement, Source};
 
-use crate::continuous::schedule::Schedule;
+use crate::schedule::Schedule;
 
 /// The functions whose value depends on the points of one interval alone.
 const AGGREGATES: &[&str] = &[

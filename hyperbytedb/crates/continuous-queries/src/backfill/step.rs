@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use influxql::Period;
 use storage::BackfillRange;
 
-use crate::continuous::schedule::Schedule;
+use crate::schedule::Schedule;
 
 /// A step that took less is followed by a larger one.
 const STEP_MIN: Duration = Duration::from_secs(1);

@@ -3,14 +3,14 @@
 use std::ops::Range;
 
 use influxql::ast::{Fill, SelectStatement};
+use node::statements::shards::rfc3339;
 use query::error::QueryError;
 use storage::{Backfill, Engine};
 
 use super::step::{intervals, next, runs};
 use super::{join, target};
-use crate::continuous::definition::Definition;
-use crate::continuous::sources::{Retention, SourceTables};
-use crate::statements::shards::rfc3339;
+use crate::definition::Definition;
+use crate::sources::{Retention, SourceTables};
 
 /// A step seldom takes longer.
 const MARGIN_NS: i64 = 60_000_000_000;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use chrono::{DateTime, SecondsFormat};
+use node::statements::backfills;
 use parking_lot::Mutex;
 use replication::Cluster;
 use serde_json::{Value, json};
@@ -10,7 +11,6 @@ use storage::{Backfill, Engine};
 
 use super::plan::Candidate;
 use super::queries::{Id, Known, Queries};
-use crate::statements::backfills;
 
 /// Lists continuous queries. Cheap to clone.
 #[derive(Clone)]
