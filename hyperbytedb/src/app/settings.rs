@@ -8,10 +8,10 @@ use config::origins::AllowedOrigins;
 use config::{Config, Server};
 use http_server::layers::{OriginPolicy, Peers, ReceiveLimits, ShedLimits};
 use http_server::server::{Limits, Settings};
-use node::summary::Statements;
-use node::{subscriber, udp};
 use points::line_protocol::Precision;
 use query::read::Executor;
+use services::statement_summary::Statements;
+use services::{subscriber, udp};
 
 /// Requests that run at one time on any machine: one that waits in line costs a third more
 /// than one that waits in the log's batch, and hundreds of clients with a line each are

@@ -14,10 +14,10 @@ use export_formats::{
 use http_server::server::BACKUP_TAKEN;
 use hyper::{Method, StatusCode};
 use metrics::gauge;
-use node::statements::Chunk;
-use node::write::WriteError;
 use parking_lot::Mutex;
 use serde_json::json;
+use services::statements::Chunk;
+use services::write::WriteError;
 use storage::backup::Backup;
 use storage::{Engine, StorageError, TableName};
 use tokio::sync::mpsc;

@@ -11,7 +11,7 @@ use http_server::layers::BodyMemory;
 use hyper::body::{Body, Frame, SizeHint};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
-use node::statements::Chunk;
+use services::statements::Chunk;
 use tokio::sync::mpsc;
 
 use super::Answer;

@@ -6,11 +6,11 @@ use hyper::{Method, StatusCode};
 use influxql::ast::{
     AlterRetentionPolicy, CreateDatabase, CreateRetentionPolicy, PolicyOptions, Query, Statement,
 };
-use node::statements::QueryService;
 use percent_encoding::percent_decode_str;
 use query::error::QueryError;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use services::statements::QueryService;
 use storage::{Database, Engine, Policy};
 
 use super::Answer;

@@ -1,8 +1,8 @@
 //! `/api/v1/cardinality`: what makes series, and how many.
 
 use hyper::StatusCode;
-use node::cardinality::{Asked, cardinality};
 use serde_json::json;
+use services::cardinality::{Asked, cardinality};
 use storage::Engine;
 
 use super::Answer;

@@ -8,6 +8,7 @@ use hyper::StatusCode;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::json;
+use services::write::WriteError;
 use storage::{Engine, StorageError, Table};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
@@ -16,7 +17,6 @@ use super::backup::check_exists;
 use super::error::HttpError;
 use super::ping;
 use super::request::Received;
-use node::write::WriteError;
 
 /// The number of compaction requests that may run or wait.
 const REQUESTS_MAX: usize = 16;

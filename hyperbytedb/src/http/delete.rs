@@ -8,9 +8,9 @@ use influxql::ast::{
 };
 use influxql::deeper;
 use influxql::parse_query;
-use node::statements::QueryService;
 use query::error::QueryError;
 use serde::Deserialize;
+use services::statements::QueryService;
 use storage::Engine;
 
 use super::Answer;

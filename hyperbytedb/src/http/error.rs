@@ -10,12 +10,12 @@ use http_server::layers::{
 };
 use hyper::StatusCode;
 use hyper::header::{ALLOW, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
-use node::prometheus::PrometheusError;
-use node::statements::StatementError;
-use node::write::WriteError;
 use proto::ClusterError;
 use query::error::QueryError;
 use replication::FeedError;
+use services::prometheus::PrometheusError;
+use services::statements::StatementError;
+use services::write::WriteError;
 use storage::StorageError;
 
 use super::Answer;

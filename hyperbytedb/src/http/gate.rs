@@ -8,8 +8,8 @@ use hyper::header::{AUTHORIZATION, ORIGIN};
 use hyper::http::request::Parts;
 use hyper::{Method, Response};
 use migration_protocol::COPY_USER;
-use node::monitor::Statistics;
 use replication::Cluster;
+use services::monitor::Statistics;
 use storage::Engine;
 
 use super::body::AnswerBody;

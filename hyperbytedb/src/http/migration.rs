@@ -8,12 +8,12 @@ use migration_protocol::{
     CloseRequest, CompleteRequest, CopyUserRequest, MeasurementDigests, RecordRequest,
     StatusRequest, SurplusRequest,
 };
-use node::migration::MigrationService;
-use node::write::WriteError;
 use points::columnar::{self, ColumnarOptions};
 use points::line_protocol::Precision;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use services::migration::MigrationService;
+use services::write::WriteError;
 use storage::migration::{MigrationStep, Scope};
 use storage::{Engine, StorageError};
 

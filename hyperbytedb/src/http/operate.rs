@@ -2,14 +2,14 @@
 
 use hyper::{Method, StatusCode};
 use serde_json::json;
+use services::monitor::metrics::Scrape;
+use services::statement_summary::{Listing, Sort, Statements};
 
 use super::Answer;
 use super::body::respond;
 use super::error::HttpError;
 use super::ping;
 use super::request::Parameters;
-use node::monitor::metrics::Scrape;
-use node::summary::{Listing, Sort, Statements};
 
 /// `GET /metrics`; 404 when `metrics.enabled` is off. `HEAD` only checks access and renders nothing.
 ///

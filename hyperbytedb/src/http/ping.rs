@@ -4,7 +4,7 @@ use daemon::worker::PanickedWorkers;
 use http_server::layers::VERSION;
 use hyper::{Response, StatusCode};
 use mirror::MirrorStatus;
-use node::monitor::Diagnostics;
+use services::monitor::Diagnostics;
 use storage::Engine;
 
 use super::Answer;

@@ -3,12 +3,12 @@
 use auth::{Identity, may_read};
 use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, StatusCode};
-use node::prometheus::{
+use query::error::QueryError;
+use services::prometheus::{
     ReadRequest, SymbolRequest, WriteRequest, answer, batch_of, decode, encode,
 };
-use node::statements::QueryService;
-use node::write::{Destination, WriteService};
-use query::error::QueryError;
+use services::statements::QueryService;
+use services::write::{Destination, WriteService};
 use storage::{Engine, OldNames};
 
 use super::Answer;

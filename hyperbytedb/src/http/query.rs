@@ -6,11 +6,11 @@ use std::time::Instant;
 use http_server::layers::{Authorize, OriginError, UnknownPage};
 use hyper::{Method, StatusCode};
 use influxql::{Params, parse_query_with_params};
-use node::statements::Chunk;
-use node::statements::{QueryRequest, QueryService};
-use node::summary::Statements;
 use query::encode::{Epoch, Options};
 use query::error::QueryError;
+use services::statement_summary::Statements;
+use services::statements::Chunk;
+use services::statements::{QueryRequest, QueryService};
 use tower::{Service, ServiceExt};
 
 use super::Answer;

@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderValue};
-use node::write::WriteError;
 use proto::frame::{self, header};
 use proto::{ClusterError, ErrorCode, LogId};
 use replication::Cluster;
+use services::write::WriteError;
 use storage::{ReplicateRequest, Replicated};
 
 use super::Answer;

@@ -3,7 +3,7 @@
 use auth::Exposed;
 use http_server::layers::Class;
 use hyper::{HeaderMap, Method};
-use node::monitor::{Counter, Statistics};
+use services::monitor::{Counter, Statistics};
 
 use super::cluster::Operation;
 use super::error::HttpError;

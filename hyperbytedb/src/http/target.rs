@@ -1,7 +1,7 @@
 //! The target of a request: a database and one of its policies.
 
 use auth::{Identity, may_write};
-use node::write::WriteError;
+use services::write::WriteError;
 use storage::Engine;
 
 use super::error::HttpError;

@@ -5,12 +5,12 @@ use http_server::layers::Authorize;
 use hyper::HeaderMap;
 use hyper::header::CONTENT_TYPE;
 use migration_protocol::COPY_USER;
-use node::subscriber::PASSED;
-use node::write::{
-    BodyFormat, Consistency, WriteError, WriteRequest, WriteService, check_current_name,
-};
 use points::line_protocol::Precision;
 use replication::Level;
+use services::subscriber::PASSED;
+use services::write::{
+    BodyFormat, Consistency, WriteError, WriteRequest, WriteService, check_current_name,
+};
 use storage::{Engine, MigratedWrite, OldNames, Origin, Version};
 use tower::{Service, ServiceExt};
 

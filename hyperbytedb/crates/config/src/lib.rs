@@ -241,9 +241,9 @@ impl Config {
                 "http_server",
                 "hyperbytedb",
                 "mirror",
-                "node",
                 "query",
                 "replication",
+                "services",
                 "storage",
             ],
         }

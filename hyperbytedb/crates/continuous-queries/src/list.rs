@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use chrono::{DateTime, SecondsFormat};
-use node::statements::backfills;
 use parking_lot::Mutex;
 use replication::Cluster;
 use serde_json::{Value, json};
+use services::statements::backfills;
 use storage::{Backfill, Engine};
 
 use super::plan::Candidate;

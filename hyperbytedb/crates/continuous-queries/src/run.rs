@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use auth::Users;
 use daemon::worker::Worker;
-use node::monitor::Statistics;
-use node::statements::QueryService;
 use parking_lot::Mutex;
 use replication::Cluster;
+use services::monitor::Statistics;
+use services::statements::QueryService;
 use storage::{Engine, LastRun};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use auth::{Users, authorize};
 use influxql::ast::{Query, SelectStatement, Statement};
-use node::statements::{QueryService, spawn_query};
 use query::error::QueryError;
+use services::statements::{QueryService, spawn_query};
 
 use super::queries::{Cause, Failure, Id};
 

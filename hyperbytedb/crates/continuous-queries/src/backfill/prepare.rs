@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use influxql::ast::{Fill, SelectStatement};
-use node::statements::shards::rfc3339;
 use query::error::QueryError;
+use services::statements::shards::rfc3339;
 use storage::{Backfill, Engine};
 
 use super::step::{intervals, next, runs};

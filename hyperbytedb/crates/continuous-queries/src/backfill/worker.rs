@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 
 use auth::Users;
 use daemon::worker::Worker;
-use node::statements::{QueryService, backfills};
 use parking_lot::Mutex;
 use replication::{Changes, Cluster};
+use services::statements::{QueryService, backfills};
 use storage::{Backfill, BackfillState, BackfillStep, Engine, Schema, Version};
 use tokio::time::sleep;
 

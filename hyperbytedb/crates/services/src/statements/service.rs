@@ -40,7 +40,7 @@ use super::shards::ShardIds;
 use super::stream::{CHUNKS_AHEAD, Chunk, ResultStream};
 use crate::monitor::metrics::QueryLoad;
 use crate::monitor::{Diagnostics, Statistics, collect};
-use crate::summary::Statements;
+use crate::statement_summary::Statements;
 use crate::write::WriteService;
 
 /// A client that reads none of the pending chunks of its response for this time counts as gone. Stalled connections are

@@ -8,7 +8,7 @@ use storage::metrics as engine;
 
 use super::scrape::gauge;
 use super::{WRITE_BYTES, WRITE_SECONDS};
-use crate::summary::metrics as summary;
+use crate::statement_summary::metrics as summary;
 
 /// The type of a metric. A histogram has the upper bounds of its buckets.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -486,7 +486,7 @@ pub fn document() -> String {
          Labels have few values, and these do not depend on what clients send: they never contain the name of a\n\
          database or measurement, or the text of a query. Gauges show the state at the time of the scrape. A gauge\n\
          whose value is locked at that time keeps its last value.\n\n\
-         This page is generated from `hyperbytedb/crates/node/src/monitor/metrics/table.rs`. A test compares it with\n\
+         This page is generated from `hyperbytedb/crates/services/src/monitor/metrics/table.rs`. A test compares it with\n\
          that table and with the response of a node.\n\n\
          | Name | Type | Labels | Description |\n|---|---|---|---|\n",
     );

@@ -11,7 +11,7 @@ use storage::{Contents, Engine, EngineStatus};
 
 use crate::monitor::statistics::resident_bytes;
 use crate::monitor::{Diagnostics, Statistics};
-use crate::summary::Statements;
+use crate::statement_summary::Statements;
 
 /// The names of the metrics that are read at scrape time.
 pub(super) mod gauge {
