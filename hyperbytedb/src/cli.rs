@@ -8,9 +8,9 @@ use clap::error::{ContextKind, ContextValue};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
+use client::output::{MISCONFIGURED, ended, fail, print, print_json};
 use commands::compact::Compact;
 use commands::inspect::Inspect;
-use commands::output::{MISCONFIGURED, ended, fail, print, print_json};
 use commands::{
     backup, check, cluster, compact, convert, demo, doctor, export, files, health, import, inspect,
     manual, migrate, query, restore,

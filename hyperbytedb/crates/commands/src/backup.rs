@@ -14,6 +14,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use chrono::DateTime;
 use clap::{Args, Subcommand};
+use client::connection::{Connection, Session, encode_parameter};
+use client::output::{Failed, bytes, count, ended, print, print_json, time};
+use client::progress::Progress;
 use crossbeam_channel::Sender;
 use hyper::Method;
 use s3::BucketError;
@@ -21,10 +24,7 @@ use serde::Deserialize;
 use storage::FileEntry;
 use storage::backup::{Manifest, Summed, verify_copy};
 
-use super::connection::{Connection, Session, encode_parameter};
 use super::copied_file::CopiedFile;
-use super::output::{Failed, bytes, count, ended, print, print_json, time};
-use super::progress::Progress;
 use super::rate_limit::RateLimit;
 use super::store::Store;
 

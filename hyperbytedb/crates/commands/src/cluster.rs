@@ -4,11 +4,10 @@ use std::fmt::Write;
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
+use client::connection::{Connection, ConnectionError};
+use client::output::{aligned, print, print_over, word};
 use hyper::Method;
 use serde_json::{Value, json};
-
-use super::connection::{Connection, ConnectionError};
-use super::output::{aligned, print, print_over, word};
 
 /// Longer than the nodes' own timeouts for each other.
 const LIMIT: Duration = Duration::from_secs(30);

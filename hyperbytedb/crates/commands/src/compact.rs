@@ -4,11 +4,10 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
+use client::connection::Connection;
+use client::output::{count, ended, print, print_json};
 use hyper::Method;
 use serde_json::{Value, json};
-
-use super::connection::Connection;
-use super::output::{count, ended, print, print_json};
 
 /// The number of seconds that a single request waits for the end of the compaction.
 const WAIT_SECS: u64 = 20;

@@ -5,10 +5,9 @@ use std::io::Read;
 use std::path::Path;
 use std::process::ExitCode;
 
+use client::output::{PARTLY, fail, print, warn};
 use config::convert::{Converted, convert};
 use file_formats::Text;
-
-use super::output::{PARTLY, fail, print, warn};
 
 #[must_use]
 pub fn run(file: &Path, out: Option<&Path>) -> ExitCode {

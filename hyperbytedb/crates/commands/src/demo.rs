@@ -6,10 +6,9 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
+use client::connection::{Connection, ConnectionError, encode_parameter};
+use client::output::ended;
 use hyper::Method;
-
-use super::connection::{Connection, ConnectionError, encode_parameter};
-use super::output::ended;
 
 const LIMIT: Duration = Duration::from_secs(30);
 const EACH: Duration = Duration::from_secs(1);

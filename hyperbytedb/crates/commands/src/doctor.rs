@@ -11,16 +11,16 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
+use client::connection::{Connection, is_access_denied};
+use client::influx_login::InfluxLogin;
+use client::output::{DIFFERENT, Failed, PARTLY, ended, print, print_json};
+use client::server_url::{parse_database_url, parse_grafana_url};
 use compare::access_log;
 use compare::examine::{ExamineError, Options, SCRATCH, Server, Side, examine};
 use compare::report::{Conclusion, Report};
 use influxql::parse_duration;
 use url::Url;
 
-use super::connection::{Connection, is_access_denied};
-use super::influx_login::InfluxLogin;
-use super::output::{DIFFERENT, Failed, PARTLY, ended, print, print_json};
-use super::server_url::{parse_database_url, parse_grafana_url};
 use servers::{Connected, Here};
 
 /// Compare the query results of an InfluxDB 1.x and a node, and say whether clients can switch.

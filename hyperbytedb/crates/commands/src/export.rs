@@ -10,14 +10,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Args;
+use client::connection::{Connection, encode_parameter};
+use client::output::{Failed, Partly, ended};
+use client::progress::Progress;
 use export_formats::{BROKEN_OFF, LEFT_OUT};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use hyper::Method;
-
-use super::connection::{Connection, encode_parameter};
-use super::output::{Failed, Partly, ended};
-use super::progress::Progress;
 
 /// The node first flushes its memory to files.
 const LIMIT: Duration = Duration::from_secs(600);

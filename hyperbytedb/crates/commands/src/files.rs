@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use clap::{Args, ValueEnum};
+use client::connection::{Connection, encode_parameter};
+use client::output::{ended, fail, print, print_json, warn};
 use hyper::Method;
 use serde_json::Value;
-
-use super::connection::{Connection, encode_parameter};
-use super::output::{ended, fail, print, print_json, warn};
 
 const LIMIT: Duration = Duration::from_secs(60);
 

@@ -5,13 +5,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Args;
+use client::connection::{Connection, ConnectionError};
+use client::output::{ended, print};
+use client::server_url::parse_database_url;
 use config::Config;
 use hyper::Method;
 use url::Url;
-
-use super::connection::{Connection, ConnectionError};
-use super::output::{ended, print};
-use super::server_url::parse_database_url;
 
 const LIMIT: Duration = Duration::from_secs(4);
 

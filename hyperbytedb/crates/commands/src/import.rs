@@ -20,13 +20,13 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use client::connection::Connection;
+use client::output::{Failed, Partly, count, ended, print, warn};
 use crossbeam_channel::bounded;
 use encoding_rs::Encoding;
 use file_formats::csv::Conflicts;
 use file_formats::{CsvOptions, Format, Plan, find_encoding};
 
-use super::connection::Connection;
-use super::output::{Failed, Partly, count, ended, print, warn};
 use csv::{CsvArguments, Rows};
 use input::{Input, Text};
 use lines::{Lines, Piece, Pieces};
@@ -37,7 +37,7 @@ use refused::Refused;
 use send::{Shared, send_all};
 use summary::CsvSummary;
 
-pub use super::delivery::Answer;
+pub use client::retry::Answer;
 pub use statements::execute;
 pub use upload::{OPTIONS, Upload, Uploaded};
 

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
+use client::output::{Failed, bytes, count, fail, print, print_json, time};
 use config::Config;
 use influxql::format_duration;
 use serde::Serialize;
@@ -15,8 +16,6 @@ use storage::inspect::{
     WalReport, inspect_file,
 };
 use storage::{EngineConfig, MeasurementScope, SeriesPredicate, StorageError};
-
-use super::output::{Failed, bytes, count, fail, print, print_json, time};
 
 /// The number of series of a file that are printed as text.
 const SERIES_PRINTED: usize = 20;

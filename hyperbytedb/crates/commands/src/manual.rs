@@ -5,8 +5,7 @@ use std::process::ExitCode;
 
 use clap::Command;
 use clap_complete::Shell;
-
-use super::output::{fail, print};
+use client::output::{fail, print};
 
 /// Prints the completion script of a shell.
 pub fn completions(shell: Shell, mut command: Command) -> ExitCode {

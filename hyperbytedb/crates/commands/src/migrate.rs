@@ -30,11 +30,11 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand, ValueEnum};
+use client::connection::Connection;
+use client::output::ended;
+use client::server_url::parse_database_url;
 use url::Url;
 
-use super::connection::Connection;
-use super::output::ended;
-use super::server_url::parse_database_url;
 use selection::Selection;
 pub use shadow::Shadow;
 use source::SourceOptions;

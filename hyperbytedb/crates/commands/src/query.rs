@@ -5,6 +5,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use client::connection::{Connection, ConnectionError, encode_parameter};
+use client::output::{aligned, cut, ended, fail, on_a_line, print, print_drawn, word};
 use console::Term;
 use file_formats::csv::format_series;
 use influxql::ast::Statement;
@@ -12,8 +14,6 @@ use influxql::parse_query;
 use serde_json::Value;
 
 use super::chart::{LINES_MAX, Line, draw};
-use super::connection::{Connection, ConnectionError, encode_parameter};
-use super::output::{aligned, cut, ended, fail, on_a_line, print, print_drawn, word};
 
 /// A query may run for a long time, and its response starts with the first result.
 const LIMIT: Duration = Duration::from_secs(3600);
@@ -125,7 +125,7 @@ fn ask(query: &Query) -> Result<Option<String>, ConnectionError> {
         .flatten()
         .filter_map(|message| message["text"].as_str())
     {
-        super::output::warn(text);
+        client::output::warn(text);
     }
     let error = results.filter_map(|result| result["error"].as_str()).next();
     Ok(error.map(str::to_string))

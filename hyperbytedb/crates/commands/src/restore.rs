@@ -8,6 +8,9 @@ use std::sync::mpsc::{Receiver, sync_channel};
 
 use bytes::Bytes;
 use clap::Args;
+use client::connection::{Connection, Session};
+use client::output::{Failed, Partly, bytes, count, ended, print, time, warn};
+use client::progress::Progress;
 use config::Config;
 use config::MirrorSettings;
 use export_formats::{Asked, write_lines};
@@ -22,10 +25,7 @@ use storage::{
 use tempfile::TempDir;
 
 use super::backup::{key_of, names, read};
-use super::connection::{Connection, Session};
 use super::import::write_lines as bring_lines;
-use super::output::{Failed, Partly, bytes, count, ended, print, time, warn};
-use super::progress::Progress;
 use super::store::Store;
 
 /// The subdirectory of the data directory that holds the files of a backup until all have arrived.

@@ -5,12 +5,11 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use client::output::Failed;
 use config::Config;
 use s3::Bucket;
 use tempfile::{NamedTempFile, TempDir};
 use tokio::runtime::Runtime;
-
-use super::output::Failed;
 
 /// The number of bytes to read from a bucket at a time.
 const PART_BYTES: u64 = 8 << 20;

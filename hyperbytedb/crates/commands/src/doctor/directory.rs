@@ -5,10 +5,9 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use client::output::Failed;
 use compare::dashboard::Dashboards;
 use compare::skipped::Skipped;
-
-use crate::output::Failed;
 
 /// Reads a file, or the `.json` files in a directory and its subdirectories. Those that cannot be read are recorded as
 /// skipped.

@@ -6,15 +6,16 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use client::connection::{
+    Connection, ConnectionError, Session, encode_parameter, is_access_denied,
+};
+use client::output::Failed;
 use compare::dashboard::Dashboards;
 use compare::skipped::Skipped;
 use hyper::Method;
 use hyper::header::AUTHORIZATION;
 use serde_json::Value;
 use url::Url;
-
-use crate::connection::{Connection, ConnectionError, Session, encode_parameter, is_access_denied};
-use crate::output::Failed;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The number of search results in one response.

@@ -6,13 +6,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
+use client::connection::{Connection, ConnectionError, Session};
+use client::output::{Failed, count, warn};
 use compare::examine::{AGENT, ANSWER_BYTES_MAX, NoReply, Server, Stage, Surroundings};
 use compare::request::{Reply, Request};
 use hyper::Method;
 use hyper::header::USER_AGENT;
-
-use super::super::connection::{Connection, ConnectionError, Session};
-use super::super::output::{Failed, count, warn};
 
 /// The longest wait for the head of an answer.
 const LIMIT: Duration = Duration::from_secs(60);

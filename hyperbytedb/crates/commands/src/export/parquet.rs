@@ -23,6 +23,8 @@ use std::path::Path;
 
 use bytes::Bytes;
 use chrono::{DateTime, Utc};
+use client::connection::{ConnectionError, Session, encode_parameter};
+use client::output::{Failed, Partly, bytes, count, print, warn};
 use export_formats::{ExportColumn, TimeUnit};
 use hyper::Method;
 use serde::de::DeserializeOwned;
@@ -34,8 +36,6 @@ use self::merge::{Kept, keep_expired};
 use self::rewrite::{RewrittenFile, read_columns, rewrite};
 use self::state::CopyState;
 use super::{Export, LIMIT};
-use crate::connection::{ConnectionError, Session, encode_parameter};
-use crate::output::{Failed, Partly, bytes, count, print, warn};
 use crate::store::Store;
 
 /// The number of files after which the state is written, so that an interrupted export can resume there.

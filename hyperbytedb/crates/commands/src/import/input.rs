@@ -4,11 +4,10 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
+use client::output::Failed;
 use encoding_rs::Encoding;
 use file_formats::Format;
 use flate2::read::MultiGzDecoder;
-
-use super::super::output::Failed;
 
 const GZIP: &[u8] = &[0x1f, 0x8b];
 const BUFFER_BYTES: usize = 1 << 20;

@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use client::connection::{ConnectionError, Session, encode_parameter};
+use client::output::{Failed, warn};
+use client::progress::Progress as Shown;
 use crossbeam_channel::Sender;
 
-use super::super::connection::{ConnectionError, Session, encode_parameter};
-use super::super::output::{Failed, warn};
-use super::super::progress::Progress as Shown;
 use super::lines::{Piece, Pieces};
 use super::order::Order;
 use super::progress::Mark;

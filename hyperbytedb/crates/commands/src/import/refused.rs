@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::fs::File;
 use std::io::{self, Write};
 
-use super::super::output::{count, warn};
+use client::output::{count, warn};
 
 /// The number of reasons to print.
 const SHOWN: usize = 10;

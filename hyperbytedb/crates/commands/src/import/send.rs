@@ -3,12 +3,12 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use client::connection::{Connection, ConnectionError};
+use client::output::warn;
+use client::retry::{Answer, deliver};
 use crossbeam_channel::Receiver;
 use parking_lot::Mutex;
 
-use super::super::connection::{Connection, ConnectionError};
-use super::super::delivery::{Answer, deliver};
-use super::super::output::warn;
 use super::order::Ended;
 use super::progress::Mark;
 use super::refused::Refused;

@@ -1,10 +1,10 @@
 //! Executes the statements that precede the points of a file.
 
+use client::connection::{ConnectionError, Session, encode_parameter};
 use influxql::ast::{CreateDatabase, Statement};
 use influxql::{format_duration, parse_statement, quote_ident};
 use serde_json::Value;
 
-use super::super::connection::{ConnectionError, Session, encode_parameter};
 use super::LIMIT;
 
 const CONFLICT: &str = "retention policy conflicts with an existing policy";

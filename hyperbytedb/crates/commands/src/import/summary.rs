@@ -2,11 +2,10 @@
 
 use std::fmt;
 
+use client::output::count;
 use file_formats::csv::CsvCounts;
 use points::{DecodeOptions, decode};
 use serde::Serialize;
-
-use super::super::output::count;
 
 /// The lines that were sent and that the node rejected.
 #[derive(Debug, Default)]

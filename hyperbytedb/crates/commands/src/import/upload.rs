@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use clap::{Args, Command, FromArgMatches};
+use client::output::Failed;
+use client::retry::Answer;
 use points::DecodeOptions;
 use serde::Serialize;
 
-use super::super::delivery::Answer;
-use super::super::output::Failed;
 use super::input::Input;
 use super::lines::Piece;
 use super::order::Ended;

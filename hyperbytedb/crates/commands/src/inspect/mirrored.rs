@@ -2,12 +2,12 @@
 
 use std::fmt::Write;
 
+use client::output::{Failed, bytes, count, time};
 use config::Config;
 use s3::Bucket;
 use serde::Serialize;
 
 use crate::backup::damage_in;
-use crate::output::{Failed, bytes, count, time};
 use crate::store::Store;
 
 /// A file that differs from the manifest.

@@ -6,12 +6,11 @@ use std::io::{self, BufRead, BufReader, Write};
 use std::panic::resume_unwind;
 use std::thread;
 
+use client::connection::Session;
+use client::output::Failed;
 use hyper::body::Incoming;
 use points::{FieldColumn, FieldType, Table, TagSet, Values};
 use serde::de::{Deserialize, Deserializer, Visitor};
-
-use super::super::connection::Session;
-use super::super::output::Failed;
 
 #[derive(serde::Deserialize)]
 struct Chunk {

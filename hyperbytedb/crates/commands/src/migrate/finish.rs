@@ -3,13 +3,13 @@
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use client::connection::{ConnectionError, Session};
+use client::output::{Failed, Partly, count, print, time, warn};
+use client::rows::rows;
 use influxql::ast::{CreateContinuousQuery, MeasurementName, Source, Statement};
 use influxql::{parse_statement, quote_ident};
 use migration_protocol::CloseRequest;
 
-use super::super::connection::{ConnectionError, Session};
-use super::super::output::{Failed, Partly, count, print, time, warn};
-use super::super::rows::rows;
 use super::node_api::NodeApi;
 use super::run::now;
 use super::state::{Report, State, Step};

@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use client::connection::{Connection, Session};
+use client::output::{Failed, warn};
 use hyper::Method;
 use migration_protocol::{Status, StatusRequest};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-
-use super::super::connection::{Connection, Session};
-use super::super::output::{Failed, warn};
 
 /// The node may read a whole shard before it responds.
 const TIMEOUT: Duration = Duration::from_secs(3600);

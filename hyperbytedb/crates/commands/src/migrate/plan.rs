@@ -3,11 +3,11 @@
 use std::time::Instant;
 
 use clap::Args;
+use client::output::{Failed, aligned, bytes, count, on_a_line, print, time};
 use influxdb_files::{Database, RetentionPolicy};
 use migration_protocol::Status;
 use migration_protocol::describe_duration;
 
-use super::super::output::{Failed, aligned, bytes, count, on_a_line, print, time};
 use super::Task;
 use super::selection::Selection;
 use super::source::{Shard, Source};

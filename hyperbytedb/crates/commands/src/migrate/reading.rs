@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 use std::collections::HashSet;
 
+use client::output::Failed;
 use points::{FieldColumn, Table, Values};
 
-use super::super::output::Failed;
 use super::losses::{EXPIRED, Loss, Losses};
 use super::source::OpenShard;
 

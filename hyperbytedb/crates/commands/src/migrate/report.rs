@@ -2,13 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use client::connection::ConnectionError;
+use client::output::{Failed, Partly, aligned, bytes, count, on_a_line, print, print_json, time};
 use observability::secrets::redact_urls_in;
 use storage::migration::Outcome;
 
-use super::super::connection::ConnectionError;
-use super::super::output::{
-    Failed, Partly, aligned, bytes, count, on_a_line, print, print_json, time,
-};
 use super::losses::Losses;
 use super::run::now;
 use super::state::{CopiedShard, Difference, PolicyReport, Report, Step};

@@ -5,13 +5,13 @@ use std::thread;
 
 use chrono::Utc;
 use clap::Args;
+use client::output::Failed;
+use client::progress::Progress;
 use migration_protocol::{CompleteRequest, DatabaseStatus, Status, SyncResponse};
 use parking_lot::Mutex;
 use storage::Version;
 use storage::migration::{Outcome, Scope};
 
-use super::super::output::Failed;
-use super::super::progress::Progress;
 use super::node_api::NodeApi;
 use super::plan::Plan;
 use super::selection::Selection;

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use chrono::{DateTime, Utc};
 use clap::Args;
+use client::output::Failed;
 use influxdb_files::Schema;
 use influxql::{TIME_MAX, TIME_MIN};
 use migration_protocol::Status;
 
-use super::super::output::Failed;
 use super::PROBE_DATABASE;
 
 /// The database in which an InfluxDB keeps its own metrics.

@@ -4,15 +4,15 @@ use std::panic::resume_unwind;
 use std::thread;
 
 use bytes::Bytes;
+use client::connection::{ConnectionError, Session, encode_parameter};
+use client::output::{Failed, warn};
+use client::retry::deliver;
 use crossbeam_channel::bounded;
 use points::Table;
 use points::columnar::Encoder;
 use storage::Version;
 use storage::migration::Scope;
 
-use super::super::connection::{ConnectionError, Session, encode_parameter};
-use super::super::delivery::deliver;
-use super::super::output::{Failed, warn};
 use super::losses::{EXPIRED, Loss, Losses};
 
 /// The size of a request, and of what the node holds in memory for it.

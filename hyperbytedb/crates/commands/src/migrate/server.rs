@@ -4,6 +4,9 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use chrono::DateTime;
+use client::connection::{Connection, ConnectionError, Session, encode_parameter};
+use client::output::Failed;
+use client::rows::{Row, rows_of};
 use influxdb_files::{
     ContinuousQuery, Database, Privilege, RetentionPolicy, Schema, Subscription, User,
 };
@@ -11,9 +14,6 @@ use influxql::{TIME_MAX, TIME_MIN, parse_duration, quote_ident};
 use points::Table;
 use serde_json::Value;
 
-use super::super::connection::{Connection, ConnectionError, Session, encode_parameter};
-use super::super::output::Failed;
-use super::super::rows::{Row, rows_of};
 use super::chunks::read_chunks;
 use super::losses::Loss;
 use super::source::Shard;

@@ -3,6 +3,11 @@
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
+use client::connection::{ConnectionError, Session};
+use client::output::{Failed, Partly, count, print, warn};
+use client::retry::deliver;
+use client::rows::{Row, rows};
+use client::server_url::parse_database_url;
 use influxdb_files::{Database, RetentionPolicy, Schema};
 use influxql::ast::{CreateSubscription, Statement};
 use migration_protocol::COPY_USER;
@@ -10,11 +15,6 @@ use migration_protocol::{CopyUserRequest, SourceDatabase, Status, SyncRequest, S
 use observability::secrets::redact_urls_in;
 use url::Url;
 
-use super::super::connection::{ConnectionError, Session};
-use super::super::delivery::deliver;
-use super::super::output::{Failed, Partly, count, print, warn};
-use super::super::rows::{Row, rows};
-use super::super::server_url::parse_database_url;
 use super::node_api::NodeApi;
 use super::selection::Selection;
 use super::source::Source;
@@ -353,9 +353,7 @@ fn count_copies(statistics: &serde_json::Value) -> (u64, u64) {
         .into_iter()
         .flatten()
     {
-        let row: Row = super::super::rows::rows_of(series)
-            .next()
-            .unwrap_or_default();
+        let row: Row = client::rows::rows_of(series).next().unwrap_or_default();
         match (row.series.as_str(), series["tags"]["name"].as_str()) {
             ("write", _) => dropped += row.number("subWriteDrop"),
             ("subscriber", None) => all_failures += row.number("writeFailures"),

@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
+use client::connection::{Connection, ConnectionError};
+use client::influx_login::InfluxLogin;
+use client::output::Failed;
+use client::server_url::has_port;
 use influxdb_files::{Column, Damage, History, Pieces, Reason, Rows, Schema};
 use observability::secrets::redact_url;
 use points::{FieldColumn, Strings, Table, TagSet, Values};
 
-use super::super::connection::{Connection, ConnectionError};
-use super::super::influx_login::InfluxLogin;
-use super::super::output::Failed;
-use super::super::server_url::has_port;
 use super::losses::{Loss, NOT_UTF8};
 use super::server::Server;
 

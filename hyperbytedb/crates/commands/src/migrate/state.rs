@@ -5,11 +5,11 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::Path;
 
+use client::output::Failed;
 use migration_protocol::Digest;
 use serde::{Deserialize, Serialize};
 use storage::migration::Outcome;
 
-use super::super::output::Failed;
 use super::losses::Losses;
 
 /// A line of the file.

@@ -5,14 +5,14 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use client::connection::encode_parameter;
+use client::output::Failed;
 use migration_protocol::{Digest, MeasurementDigests, SurplusRequest};
 use points::Table;
 use points::digest::visit_digests;
 use serde::{Deserialize, Serialize};
 use storage::migration::{Comparison, Finding, Outcome, Scope};
 
-use super::super::connection::encode_parameter;
-use super::super::output::Failed;
 use super::node_api::NodeApi;
 use super::reading::between;
 use super::sending::{TableSink, pipe};

@@ -2,15 +2,15 @@
 
 use std::time::Instant;
 
+use client::connection::Connection;
+use client::output::Failed;
+use client::progress::Progress;
 use migration_protocol::{Digest, PolicyStatus, RecordRequest};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use storage::Version;
 use storage::migration::{Outcome, Scope, VerifiedRange};
 
-use super::super::connection::Connection;
-use super::super::output::Failed;
-use super::super::progress::Progress;
 use super::losses::{EXPIRED_BY_CLIENT, EXPIRED_HERE, Losses};
 use super::node_api::NodeApi;
 use super::ranges::ShardRange;

@@ -6,13 +6,13 @@ use std::path::Path;
 
 use bytes::Bytes;
 use chrono::{DateTime, NaiveDate, Utc};
+use client::connection::{Session, encode_parameter};
+use client::output::Failed;
 use export_formats::{NO_POINTS, PARTITION_KEYS};
 use hyper::Method;
 use percent_encoding::percent_decode_str;
 
-use crate::connection::{Session, encode_parameter};
 use crate::export::LIMIT;
-use crate::output::Failed;
 
 pub const FILE_NAME: &str = "points.parquet";
 const DAY_NS: i64 = 86_400_000_000_000;

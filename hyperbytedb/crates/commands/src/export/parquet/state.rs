@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::rc::Rc;
 
+use client::output::Failed;
 use export_formats::{ExportColumn, PolicyLifetime};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::day::DayFile;
-use crate::output::Failed;
 use crate::store::Store;
 
 /// Other programs ignore files with this prefix.

@@ -1,0 +1,9 @@
+//! The basis of all subcommands: a connection to a node or an InfluxDB, terminal output and exit statuses.
+
+pub mod connection;
+pub mod influx_login;
+pub mod output;
+pub mod progress;
+pub mod retry;
+pub mod rows;
+pub mod server_url;
