@@ -12,8 +12,8 @@ use client::output::{MISCONFIGURED, ended, fail, print, print_json};
 use commands::compact::Compact;
 use commands::inspect::Inspect;
 use commands::{
-    backup, check, cluster, compact, convert, demo, doctor, export, files, health, import, inspect,
-    manual, migrate, query, restore,
+    backup, check, cluster, compact, convert, demo, doctor, export, files, health, inspect, manual,
+    migrate, query, restore,
 };
 use config::Config;
 use daemon::private_files::{keep_private, make_private};

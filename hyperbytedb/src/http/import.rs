@@ -1,9 +1,9 @@
 //! `/api/v1/import`: writes a file that a browser has sent, with the code of `hyperbytedb import`.
 
 use bytes::Bytes;
-use commands::import::{Answer as Decision, OPTIONS, Upload};
 use http_server::layers::Authorize;
 use hyper::StatusCode;
+use import::{Answer as Decision, OPTIONS, Upload};
 use points::line_protocol::Precision;
 use serde_json::json;
 use services::write::{BodyFormat, WriteRequest, WriteService, check_current_name};

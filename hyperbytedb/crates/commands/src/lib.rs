@@ -12,7 +12,6 @@ pub mod doctor;
 pub mod export;
 pub mod files;
 pub mod health;
-pub mod import;
 pub mod inspect;
 pub mod manual;
 pub mod migrate;

@@ -15,6 +15,7 @@ use config::Config;
 use config::MirrorSettings;
 use export_formats::{Asked, write_lines};
 use hyper::{Method, StatusCode};
+use import::write_lines as bring_lines;
 use influxql::quote_ident;
 use mirror::{MirrorError, Predecessors};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -25,7 +26,6 @@ use storage::{
 use tempfile::TempDir;
 
 use super::backup::{key_of, names, read};
-use super::import::write_lines as bring_lines;
 use super::store::Store;
 
 /// The subdirectory of the data directory that holds the files of a backup until all have arrived.
@@ -270,7 +270,7 @@ fn restore_database(restore: &Restore, database: &str, config: &Config) -> Resul
     let refused = copy_lines(&engine, name, &restore.connection)?;
     for query in &found.continuous_queries {
         match restore.name {
-            None => super::import::execute(&mut session, &query.text)?,
+            None => import::execute(&mut session, &query.text)?,
             // The text of the query contains the old database name.
             Some(_) => warn(&format!("not restored: {}", query.text)),
         }
@@ -298,10 +298,7 @@ fn restore_database(restore: &Restore, database: &str, config: &Config) -> Resul
 
 /// Checks that no database of a node takes the writes to a name.
 fn check_free(session: &mut Session, name: &str) -> Result<(), Failed> {
-    let there = session.query(
-        "q=SHOW%20DATABASES&chunked=false".into(),
-        super::import::LIMIT,
-    )?;
+    let there = session.query("q=SHOW%20DATABASES&chunked=false".into(), import::LIMIT)?;
     let there: serde_json::Value = serde_json::from_slice(&there)?;
     let values = there["results"][0]["series"][0]["values"].as_array();
     if values.is_some_and(|values| values.iter().any(|row| row[0] == name)) {
@@ -316,7 +313,7 @@ fn check_free(session: &mut Session, name: &str) -> Result<(), Failed> {
         &path,
         "text/plain",
         Bytes::new(),
-        super::import::LIMIT,
+        import::LIMIT,
     )?;
     let status = probe.status;
     session.read_whole(probe.body)?;
