@@ -1,4 +1,5 @@
-//! Parses and dispatches the command line of `hyperbytedb`. The commands themselves are in the crate [`commands`].
+//! Parses and dispatches the command line of `hyperbytedb`. The commands themselves are in the crates [`commands`],
+//! [`import`] and [`migrate`].
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -13,7 +14,7 @@ use commands::compact::Compact;
 use commands::inspect::Inspect;
 use commands::{
     backup, check, cluster, compact, convert, demo, doctor, export, files, health, inspect, manual,
-    migrate, query, restore,
+    query, restore,
 };
 use config::Config;
 use daemon::private_files::{keep_private, make_private};

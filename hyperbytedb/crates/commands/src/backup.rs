@@ -24,9 +24,9 @@ use serde::Deserialize;
 use storage::FileEntry;
 use storage::backup::{Manifest, Summed, verify_copy};
 
-use super::copied_file::CopiedFile;
 use super::rate_limit::RateLimit;
 use super::store::Store;
+use crate::synced_file::CopiedFile;
 
 /// The node may first have to flush all of its memory to files.
 const LIMIT: Duration = Duration::from_secs(600);

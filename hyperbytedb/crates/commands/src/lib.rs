@@ -1,4 +1,4 @@
-//! The commands of `hyperbytedb` other than the server, one file each.
+//! The subcommands that operate a node, one module each. `import` and `migrate` have crates of their own.
 
 pub mod backup;
 pub mod chart;
@@ -6,7 +6,6 @@ pub mod check;
 pub mod cluster;
 pub mod compact;
 pub mod convert;
-mod copied_file;
 pub mod demo;
 pub mod doctor;
 pub mod export;
@@ -14,8 +13,8 @@ pub mod files;
 pub mod health;
 pub mod inspect;
 pub mod manual;
-pub mod migrate;
 pub mod query;
 mod rate_limit;
 pub mod restore;
 pub mod store;
+mod synced_file;
