@@ -1,52 +1,29 @@
-//! The HTTP interface: routes, parameters, bodies, and the single table that maps errors to responses.
+//! The HTTP interface. From bottom to top: `common` has requests, responses and errors, `route_table` describes every
+//! route, `v1`, `v2`, `admin`, `console` and `replicate` have the handlers, `dispatch` calls them, and `layers` runs
+//! before it.
 
-mod backup;
-mod body;
-mod buckets;
-mod cardinality;
-mod cluster;
-mod compaction;
-mod compress;
+mod admin;
+mod common;
 mod console;
-mod cors;
-mod cost;
-mod delete;
-mod error;
-mod files;
-mod format;
-mod gate;
-mod import;
-mod migration;
-mod operate;
-mod origin;
-mod params;
-mod ping;
-mod prometheus;
-mod query;
-mod read_only;
+mod dispatch;
+mod layers;
 mod replicate;
-mod request;
-mod rescue;
-pub mod route;
-mod routes;
+pub mod route_table;
 mod service;
-mod target;
-mod write;
+mod v1;
+mod v2;
 
-pub use backup::Backups;
-pub use body::AnswerBody;
-pub use compaction::Compactions;
-pub use compress::{COMPRESSED_BYTES_MIN, COMPRESSION_LEVEL};
-pub use error::HttpError;
-pub use format::Format;
-pub use gate::HttpGate;
-pub use origin::HttpOriginGuard;
+pub use admin::backup::Backups;
+pub use admin::compaction::Compactions;
+pub use common::compress::{COMPRESSED_BYTES_MIN, COMPRESSION_LEVEL};
+pub use common::error::HttpError;
+pub use common::format::Format;
 #[cfg(test)]
-pub use request::{Admitted, Parameters};
-pub use rescue::{Rescue, RescueLayer};
-pub use route::{class_of, label_of};
-pub use routes::{Backends, Routes};
+pub use common::request::{Admitted, Parameters};
+pub use common::response::{Answer, AnswerBody};
+pub use dispatch::{Backends, Routes};
+pub use layers::access::HttpGate;
+pub use layers::error_response::{Rescue, RescueLayer};
+pub use layers::origin::HttpOriginGuard;
+pub use route_table::{class_of, label_of};
 pub use service::HttpService;
-
-/// A response to the client.
-pub type Answer = hyper::Response<AnswerBody>;

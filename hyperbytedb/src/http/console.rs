@@ -13,10 +13,9 @@ use hyper::header::{
 };
 use hyper::{Response, StatusCode};
 
-use super::Answer;
-use super::body::{AnswerBody, respond};
-use super::compress::accepts_gzip;
-use super::error::HttpError;
+use super::common::compress::accepts_gzip;
+use super::common::error::HttpError;
+use super::common::response::{Answer, AnswerBody, respond};
 
 /// The bundled page, or one that says why it is missing.
 const PAGE: &str = include_str!(concat!(env!("OUT_DIR"), "/console-page"));

@@ -2,24 +2,16 @@
 
 use bytes::Bytes;
 use hyper::StatusCode;
-use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderValue};
+use hyper::header::{CONTENT_ENCODING, HeaderMap, HeaderValue};
 use proto::frame::{self, header};
 use proto::{ClusterError, ErrorCode, LogId};
 use replication::Cluster;
 use services::write::WriteError;
 use storage::{ReplicateRequest, Replicated};
 
-use super::Answer;
-use super::error::HttpError;
-use super::ping::{json, no_content};
-use super::request::Received;
-
-/// Returns true if a request contains WAL entries.
-pub fn brings_entries(headers: &HeaderMap) -> bool {
-    headers
-        .get(CONTENT_TYPE)
-        .is_some_and(|given| given.as_bytes() == frame::CONTENT_TYPE.as_bytes())
-}
+use super::common::error::HttpError;
+use super::common::request::Received;
+use super::common::response::{Answer, json, no_content};
 
 fn malformed(message: String) -> HttpError {
     HttpError::Cluster(ClusterError::new(ErrorCode::Malformed, message))

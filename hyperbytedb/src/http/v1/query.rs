@@ -13,15 +13,13 @@ use services::statements::Chunk;
 use services::statements::{QueryRequest, QueryService};
 use tower::{Service, ServiceExt};
 
-use super::Answer;
-use super::body::{AnswerBody, respond};
-use super::cost;
-use super::error::HttpError;
-use super::format::Format;
 use super::params::bound_params;
-use super::ping::no_content;
+use super::query_cost;
 use super::read_only;
-use super::request::{Parameters, Received};
+use crate::http::common::error::HttpError;
+use crate::http::common::format::Format;
+use crate::http::common::request::{Parameters, Received};
+use crate::http::common::response::{Answer, AnswerBody, no_content, respond};
 
 /// The default number of rows in a document with `chunked=true`.
 const CHUNK_ROWS: usize = 10_000;
@@ -88,7 +86,7 @@ pub async fn handle(
     };
     let format = Format::of(&request.headers, pretty);
     let began = Instant::now();
-    let cost = cost::is_wanted(&request.headers).then(Arc::default);
+    let cost = query_cost::is_wanted(&request.headers).then(Arc::default);
     let content_type = format.encoder(options).content_type();
     let request = QueryRequest {
         identity: request.identity.clone(),
@@ -120,7 +118,7 @@ pub async fn handle(
     let mut answer = respond(StatusCode::OK, content_type, body);
     if let Some(cost) = cost {
         let took = is_whole.then(|| began.elapsed());
-        cost::tell(answer.headers_mut(), &cost.figures(), took);
+        query_cost::tell(answer.headers_mut(), &cost.figures(), took);
     }
     Ok(answer)
 }

@@ -10,9 +10,10 @@ use hyper::header::{ACCEPT, CONNECTION, HeaderValue, ORIGIN};
 use hyper::{Request, Uri, Version};
 use tower::{BoxError, Layer, Service};
 
-use super::error::HttpError;
-use super::format::Format;
-use super::{Answer, cors};
+use crate::http::common::cors;
+use crate::http::common::error::HttpError;
+use crate::http::common::format::Format;
+use crate::http::common::response::Answer;
 
 /// Wraps services in [`Rescue`].
 #[derive(Debug, Clone, Copy)]

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use hyper::header::{ACCEPT_ENCODING, CONTENT_ENCODING, HeaderMap, HeaderValue, VARY};
 use libdeflater::{CompressionLvl, Compressor};
 
-use super::{Answer, AnswerBody};
+use super::response::{Answer, AnswerBody};
 
 /// The sizes of bodies that are compressed at once. Larger ones would keep a thread from its other requests.
 const BYTES: RangeInclusive<usize> = COMPRESSED_BYTES_MIN as usize..=256 << 10;

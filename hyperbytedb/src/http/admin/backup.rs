@@ -22,11 +22,9 @@ use storage::backup::Backup;
 use storage::{Engine, StorageError, TableName};
 use tokio::sync::mpsc;
 
-use super::Answer;
-use super::body::{AnswerBody, respond};
-use super::error::HttpError;
-use super::ping;
-use super::request::{Parameters, Received};
+use crate::http::common::error::HttpError;
+use crate::http::common::request::{Parameters, Received};
+use crate::http::common::response::{Answer, AnswerBody, json, no_content, respond};
 
 /// The number of concurrent backups. Each one retains files that could otherwise be deleted.
 const BACKUPS_MAX: usize = 4;
@@ -89,7 +87,7 @@ impl Backups {
                 {
                     gauge!(BACKUP_TAKEN).set(held.backup.manifest.taken_ns as f64 / 1e9);
                 }
-                Ok(ping::no_content())
+                Ok(no_content())
             }
             _ => {
                 let backup = {
@@ -163,7 +161,7 @@ impl Backups {
         };
         self.0.lock().insert(id.clone(), held);
         tokio::spawn(self.clone().end_when_idle(id));
-        Ok(ping::json(StatusCode::OK, &answer))
+        Ok(json(StatusCode::OK, &answer))
     }
 }
 
@@ -195,12 +193,12 @@ pub fn export(engine: &Arc<Engine>, request: &Received) -> Result<Answer, HttpEr
         "lines" => {}
         "expiry" => {
             let times = expired_before(engine, &asked.database).map_err(storage_error)?;
-            return Ok(ping::json(StatusCode::OK, &json!(times)));
+            return Ok(json(StatusCode::OK, &json!(times)));
         }
         "days" => {
             let listed = tokio::task::block_in_place(|| days(engine, &asked));
             let listed = listed.map_err(storage_error)?;
-            return Ok(ping::json(StatusCode::OK, &json!(listed)));
+            return Ok(json(StatusCode::OK, &json!(listed)));
         }
         "parquet" => return export_parquet(engine.clone(), asked, &request.parameters),
         other => {

@@ -13,13 +13,11 @@ use serde_json::{Value, json};
 use services::statements::QueryService;
 use storage::{Database, Engine, Policy};
 
-use super::Answer;
-use super::body::AnswerBody;
-use super::error::HttpError;
-use super::ping::json;
-use super::request::{Parameters, Received};
-use super::route;
-use super::target::Target;
+use crate::http::common::error::HttpError;
+use crate::http::common::request::{Parameters, Received};
+use crate::http::common::response::{Answer, AnswerBody, json};
+use crate::http::common::target::Target;
+use crate::http::route_table;
 
 const NS_PER_SECOND: i64 = 1_000_000_000;
 /// The default number of buckets in a response.
@@ -128,7 +126,7 @@ pub async fn handle_one(
     request: &mut Received,
     engine: &Engine,
 ) -> Result<Answer, HttpError> {
-    let id = route::name_of(request.uri.path());
+    let id = route_table::name_of(request.uri.path());
     let (database, policy) = pair_of(&percent_decode_str(id).decode_utf8_lossy())?;
     if request.method == Method::GET {
         may_read(&request.identity, &database)?;

@@ -10,22 +10,10 @@ use replication::{Cluster, FeedError};
 use serde_json::{Value, json};
 use storage::{Database, Schema, TableName};
 
-use super::Answer;
-use super::error::HttpError;
-use super::ping;
-use super::request::Received;
-
-/// The operation of a route below `/cluster/`, or of `/internal/drain`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Operation {
-    Metrics,
-    Nodes,
-    Leader,
-    Replicas,
-    AddNode,
-    RemoveNode,
-    Drain,
-}
+use crate::http::common::error::HttpError;
+use crate::http::common::request::Received;
+use crate::http::common::response::{Answer, json};
+use crate::http::route_table::Operation;
 
 /// Executes an operation.
 ///
@@ -50,10 +38,10 @@ pub async fn handle(
                 .map_err(|status| cluster.error_of(status))?
                 .into_inner();
             let body = json!({ "remaining": answer.remaining });
-            return Ok(ping::json(StatusCode::ACCEPTED, &body));
+            return Ok(json(StatusCode::ACCEPTED, &body));
         }
     };
-    Ok(ping::json(StatusCode::OK, &body))
+    Ok(json(StatusCode::OK, &body))
 }
 
 /// The name of a state.

@@ -11,12 +11,10 @@ use services::statements::QueryService;
 use services::write::{Destination, WriteService};
 use storage::{Engine, OldNames};
 
-use super::Answer;
-use super::body::respond;
-use super::error::HttpError;
-use super::ping::no_content;
-use super::request::{Parameters, Received};
-use super::target::Target;
+use crate::http::common::error::HttpError;
+use crate::http::common::request::{Parameters, Received};
+use crate::http::common::response::{Answer, no_content, respond};
+use crate::http::common::target::Target;
 
 /// Stores the samples of a remote write. NaN and infinite values are skipped, because an error would make Prometheus
 /// repeat the request for ever.

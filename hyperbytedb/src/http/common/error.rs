@@ -18,9 +18,8 @@ use services::statements::StatementError;
 use services::write::WriteError;
 use storage::StorageError;
 
-use super::Answer;
-use super::body::respond;
 use super::format::Format;
+use super::response::{Answer, respond};
 
 /// An error that fails a whole request. Clients decide by its status and message whether to retry.
 #[derive(Debug, thiserror::Error)]

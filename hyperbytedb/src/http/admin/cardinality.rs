@@ -5,11 +5,10 @@ use serde_json::json;
 use services::cardinality::{Asked, cardinality};
 use storage::Engine;
 
-use super::Answer;
 use super::backup::storage_error;
-use super::error::HttpError;
-use super::ping;
-use super::request::Parameters;
+use crate::http::common::error::HttpError;
+use crate::http::common::request::Parameters;
+use crate::http::common::response::{Answer, json};
 
 const TOP: usize = 50;
 const TOP_MAX: usize = 10_000;
@@ -37,7 +36,7 @@ pub fn count(engine: &Engine, parameters: &Parameters) -> Result<Answer, HttpErr
     };
     // Blocks on writes, as queries do.
     let counted = tokio::task::block_in_place(|| cardinality(engine, &asked));
-    Ok(ping::json(
+    Ok(json(
         StatusCode::OK,
         &json!(counted.map_err(storage_error)?),
     ))

@@ -3,7 +3,7 @@
 use influxql::{ParamValue, Params};
 use serde_json::Value;
 
-use super::error::HttpError;
+use crate::http::common::error::HttpError;
 
 /// The maximum nesting depth of arrays and objects.
 const DEPTH_MAX: usize = 100;

@@ -8,11 +8,10 @@ use hyper::StatusCode;
 use serde_json::{Value, json};
 use storage::{Engine, FileEntry, FileList};
 
-use super::Answer;
 use super::backup::{asked, storage_error};
-use super::error::HttpError;
-use super::ping;
-use super::request::Received;
+use crate::http::common::error::HttpError;
+use crate::http::common::request::Received;
+use crate::http::common::response::{Answer, json};
 
 /// `GET /api/v1/files?db=…&rp=…&measurement=…&start=…&end=…`.
 ///
@@ -30,7 +29,7 @@ pub fn list(engine: &Engine, data_dir: &Path, request: &Received) -> Result<Answ
         engine.list_files(&asked.database, policy, measurement, asked.time)
     });
     let listed = listed.map_err(storage_error)?;
-    Ok(ping::json(StatusCode::OK, &document(&listed, data_dir)))
+    Ok(json(StatusCode::OK, &document(&listed, data_dir)))
 }
 
 /// Rounds nanoseconds down to microseconds. Many programs support nothing finer, and they query the node for later

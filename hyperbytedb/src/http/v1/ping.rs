@@ -7,9 +7,8 @@ use mirror::MirrorStatus;
 use services::monitor::Diagnostics;
 use storage::Engine;
 
-use super::Answer;
-use super::body::{AnswerBody, respond};
-use super::request::Parameters;
+use crate::http::common::request::Parameters;
+use crate::http::common::response::{Answer, AnswerBody, json, no_content};
 
 /// `/ping`: 204, or the version if `verbose` is set.
 pub fn ping(parameters: &Parameters) -> Answer {
@@ -104,21 +103,6 @@ pub fn ready(
         "up": format!("{}s", diagnostics.uptime_seconds()),
     });
     json(StatusCode::OK, &body)
-}
-
-/// A response without a body.
-pub fn no_content() -> Answer {
-    // InfluxDB sets the content type even on empty responses, and some clients check it.
-    respond(
-        StatusCode::NO_CONTENT,
-        "application/json",
-        AnswerBody::empty(),
-    )
-}
-
-/// A JSON response.
-pub fn json(status: StatusCode, value: &serde_json::Value) -> Answer {
-    respond(status, "application/json", format!("{value}\n"))
 }
 
 /// The response to OPTIONS.

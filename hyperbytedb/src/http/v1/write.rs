@@ -14,11 +14,10 @@ use services::write::{
 use storage::{Engine, MigratedWrite, OldNames, Origin, Version};
 use tower::{Service, ServiceExt};
 
-use super::Answer;
-use super::error::HttpError;
-use super::ping::no_content;
-use super::request::{Parameters, Received};
-use super::target::Target;
+use crate::http::common::error::HttpError;
+use crate::http::common::request::{Parameters, Received};
+use crate::http::common::response::{Answer, no_content};
+use crate::http::common::target::Target;
 
 /// The header of writes that bring the history of another database.
 const IMPORTED: &str = "x-hyperbytedb-import";

@@ -17,9 +17,10 @@ use services::write::WriteError;
 use storage::migration::{MigrationStep, Scope};
 use storage::{Engine, StorageError};
 
-use super::error::HttpError;
-use super::request::Received;
-use super::{Answer, ping, route};
+use crate::http::common::error::HttpError;
+use crate::http::common::request::Received;
+use crate::http::common::response::{Answer, json};
+use crate::http::route_table;
 
 /// # Errors
 /// When the operation is unknown, its body is invalid, or it fails.
@@ -28,7 +29,7 @@ pub async fn handle(
     engine: &Arc<Engine>,
     request: &mut Received,
 ) -> Result<Answer, HttpError> {
-    let operation = route::name_of(request.uri.path()).to_string();
+    let operation = route_table::name_of(request.uri.path()).to_string();
     let scope = request
         .parameters
         .get("scope")
@@ -42,7 +43,7 @@ pub async fn handle(
         _ => change(&service, &operation, &body),
     });
     let response = response.await.map_err(|_| HttpError::Broken)??;
-    Ok(ping::json(StatusCode::OK, &response))
+    Ok(json(StatusCode::OK, &response))
 }
 
 /// The operations that concern the whole cluster.

@@ -8,11 +8,10 @@ use hyper::header::ORIGIN;
 use hyper::{Method, Request};
 use storage::{Engine, Schema};
 
-use super::Answer;
-use super::body::AnswerBody;
-use super::error::HttpError;
-use super::format::Format;
-use super::route::{self, Action};
+use crate::http::common::error::HttpError;
+use crate::http::common::format::Format;
+use crate::http::common::response::{Answer, AnswerBody};
+use crate::http::route_table::{self, Action};
 
 /// Exempts the console's page from the check, and all routes of a node that credentials protect.
 pub struct HttpOriginGuard {
@@ -33,7 +32,7 @@ impl HttpOriginGuard {
 
 /// Any page may link to the console, whose page holds no data.
 fn opens_console<B>(request: &Request<B>) -> bool {
-    let action = route::find(request.uri().path()).map(|route| route.action);
+    let action = route_table::find(request.uri().path()).map(|route| route.action);
     matches!(action, Some(Action::Console | Action::Root))
         && request.method() == Method::GET
         && !request.headers().contains_key(ORIGIN)

@@ -7,8 +7,8 @@ use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Uri};
 
-use super::body::inflate;
 use super::error::HttpError;
+use super::gzip::inflate;
 
 /// Bodies of at least this size are inflated on blocking threads, not on those that serve connections.
 const LARGE_BYTES: usize = 16 << 10;

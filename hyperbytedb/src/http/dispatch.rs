@@ -25,18 +25,19 @@ use services::write::WriteService;
 use storage::Engine;
 use tower::Service;
 
-use super::Answer;
-use super::backup::Backups;
-use super::compaction::{self, Compactions};
-use super::compress::compress;
-use super::error::HttpError;
-use super::format::Format;
-use super::request::{Admitted, Received};
-use super::route::{self, Action, Route};
-use super::{
-    backup, buckets, cardinality, cluster, console, cors, delete, files, import, migration,
-    operate, ping, prometheus, query, replicate, write,
-};
+use super::admin::backup::Backups;
+use super::admin::compaction::{self, Compactions};
+use super::admin::{backup, cardinality, cluster, files, import, migration, monitoring};
+use super::common::compress::compress;
+use super::common::cors;
+use super::common::error::HttpError;
+use super::common::format::Format;
+use super::common::request::{Admitted, Received};
+use super::common::response::{Answer, json, no_content};
+use super::route_table::{self, Action, Route};
+use super::v1::{ping, prometheus, query, write};
+use super::v2::{buckets, delete};
+use super::{console, replicate};
 
 /// The service that dispatches requests.
 #[derive(Clone)]
@@ -76,13 +77,13 @@ pub struct Backends {
 /// Like the handler of the route.
 pub fn check_head(request: &Parts, admitted: &Admitted, engine: &Engine) -> Result<(), HttpError> {
     let (identity, parameters) = (&admitted.identity, &admitted.parameters);
-    let route = route::find(request.uri.path()).ok_or(HttpError::NotFound)?;
+    let route = route_table::find(request.uri.path()).ok_or(HttpError::NotFound)?;
     route.check_method(&request.method)?;
     if request.method != Method::POST {
         return Ok(());
     }
     match route.action {
-        Action::Write if replicate::brings_entries(&request.headers) => Ok(()),
+        Action::Write if route_table::brings_entries(&request.headers) => Ok(()),
         Action::Write | Action::Import => write::check(parameters, identity, engine).map(|_| ()),
         Action::WriteV2 => write::check_v2(parameters, identity, engine).map(|_| ()),
         Action::QueryV2 => Err(HttpError::Flux),
@@ -98,7 +99,7 @@ pub fn check_head(request: &Parts, admitted: &Admitted, engine: &Engine) -> Resu
 /// Counts a request, in total and for its route. A request with an unsupported method counts only in total.
 pub fn count_request(path: &str, method: &Method, statistics: &Statistics) {
     statistics.requests.add(1);
-    let route = route::find(path).filter(|route| route.check_method(method).is_ok());
+    let route = route_table::find(path).filter(|route| route.check_method(method).is_ok());
     if let Some(counter) = route.and_then(|route| route.counter)
         && method != Method::OPTIONS
     {
@@ -125,7 +126,7 @@ impl Routes {
 
 impl Backends {
     async fn route(&self, request: Request<Bytes>) -> Result<Answer, HttpError> {
-        let route = route::find(request.uri().path()).ok_or(HttpError::NotFound)?;
+        let route = route_table::find(request.uri().path()).ok_or(HttpError::NotFound)?;
         let page = request.extensions().get::<UnknownPage>().copied();
         let mut request = Received::new(request, self.plain_body_bytes_max);
         if request.identity.name().is_some() {
@@ -164,7 +165,7 @@ impl Backends {
             Action::Query => {
                 query::handle(self.query.clone(), request, page, &self.statements).await
             }
-            Action::Write if replicate::brings_entries(&request.headers) => {
+            Action::Write if route_table::brings_entries(&request.headers) => {
                 replicate::handle(self.cluster.as_deref(), request).await
             }
             Action::Write => write::handle(self.write.clone(), request, engine).await,
@@ -184,7 +185,7 @@ impl Backends {
                 prometheus::read_samples(self.query.unguarded(), request).await
             }
             Action::Ping => Ok(ping::ping(parameters)),
-            Action::Status => Ok(ping::no_content()),
+            Action::Status => Ok(no_content()),
             Action::Health => Ok(ping::health(engine, &self.panicked, &self.mirror)),
             Action::Ready => Ok(ping::ready(
                 engine,
@@ -192,18 +193,18 @@ impl Backends {
                 &self.mirror,
                 &self.diagnostics,
             )),
-            Action::Metrics => operate::metrics(&request.method, self.scrape.as_ref()),
+            Action::Metrics => monitoring::metrics(&request.method, self.scrape.as_ref()),
             Action::DebugVars => {
                 let vars = vars(statistics, engine, &self.diagnostics);
-                Ok(ping::json(StatusCode::OK, &vars))
+                Ok(json(StatusCode::OK, &vars))
             }
-            Action::LogLevel => operate::log_level(&request.method, parameters),
+            Action::LogLevel => monitoring::log_level(&request.method, parameters),
             Action::Statements => {
-                operate::statements(&request.method, parameters, &self.statements)
+                monitoring::statements(&request.method, parameters, &self.statements)
             }
             Action::ContinuousQueries => {
                 let list = tokio::task::block_in_place(|| self.continuous.json());
-                Ok(ping::json(StatusCode::OK, &list))
+                Ok(json(StatusCode::OK, &list))
             }
             Action::Storage => Ok(compaction::usage(engine)),
             Action::Compact => self.compactions.handle(engine, request).await,

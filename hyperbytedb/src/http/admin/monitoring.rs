@@ -5,11 +5,9 @@ use serde_json::json;
 use services::monitor::metrics::Scrape;
 use services::statement_summary::{Listing, Sort, Statements};
 
-use super::Answer;
-use super::body::respond;
-use super::error::HttpError;
-use super::ping;
-use super::request::Parameters;
+use crate::http::common::error::HttpError;
+use crate::http::common::request::Parameters;
+use crate::http::common::response::{Answer, json, respond};
 
 /// `GET /metrics`; 404 when `metrics.enabled` is off. `HEAD` only checks access and renders nothing.
 ///
@@ -42,10 +40,7 @@ pub fn statements(
         return Ok(respond(StatusCode::OK, kind, "reset".to_string()));
     }
     let listing = listing(parameters)?;
-    Ok(ping::json(
-        StatusCode::OK,
-        &listing.of(statements.entries()),
-    ))
+    Ok(json(StatusCode::OK, &listing.of(statements.entries())))
 }
 
 fn listing(parameters: &Parameters) -> Result<Listing<'_>, HttpError> {
@@ -85,7 +80,7 @@ pub fn log_level(method: &Method, parameters: &Parameters) -> Result<Answer, Htt
         tracing::warn!(level, "log level changed");
     }
     let level = observability::tracing::level();
-    Ok(ping::json(StatusCode::OK, &json!({ "level": level })))
+    Ok(json(StatusCode::OK, &json!({ "level": level })))
 }
 
 #[cfg(test)]

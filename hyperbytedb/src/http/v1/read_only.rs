@@ -3,7 +3,7 @@
 use influxql::ast::{Query, Statement};
 use query::kind::{Effect, kind_of};
 
-use super::error::HttpError;
+use crate::http::common::error::HttpError;
 
 /// The refusal of a query's first statement that would change something, if it has one. It names only the kind of the
 /// statement, whose text may contain a password.

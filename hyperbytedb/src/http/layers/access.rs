@@ -12,13 +12,13 @@ use replication::Cluster;
 use services::monitor::Statistics;
 use storage::Engine;
 
-use super::body::AnswerBody;
-use super::cors;
-use super::error::HttpError;
-use super::format::Format;
-use super::request::{Admitted, Parameters};
-use super::route::{self, Access};
-use super::routes::{check_head, count_answer, count_request};
+use crate::http::common::cors;
+use crate::http::common::error::HttpError;
+use crate::http::common::format::Format;
+use crate::http::common::request::{Admitted, Parameters};
+use crate::http::common::response::AnswerBody;
+use crate::http::dispatch::{check_head, count_answer, count_request};
+use crate::http::route_table::{self, Access};
 
 /// Requires credentials where a route needs them. Also refuses every request that can be refused by its head alone,
 /// before its body is read.
@@ -40,7 +40,7 @@ fn access_of(path: &str, method: &Method, exposed: Exposed) -> Access {
     if method == Method::OPTIONS {
         return Access::Anybody;
     }
-    let route = route::find(path);
+    let route = route_table::find(path);
     route.map_or(Access::Users, |route| {
         route.access.in_force(method, exposed)
     })

@@ -13,11 +13,10 @@ use serde::Deserialize;
 use services::statements::QueryService;
 use storage::Engine;
 
-use super::Answer;
-use super::body::AnswerBody;
-use super::error::HttpError;
-use super::request::{Parameters, Received};
-use super::target::Target;
+use crate::http::common::error::HttpError;
+use crate::http::common::request::{Parameters, Received};
+use crate::http::common::response::{Answer, AnswerBody};
+use crate::http::common::target::Target;
 
 /// The name of the measurement in predicates of InfluxDB 2.x.
 const MEASUREMENT: &str = "_measurement";

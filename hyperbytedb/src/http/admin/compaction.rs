@@ -12,11 +12,10 @@ use services::write::WriteError;
 use storage::{Engine, StorageError, Table};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
-use super::Answer;
 use super::backup::check_exists;
-use super::error::HttpError;
-use super::ping;
-use super::request::Received;
+use crate::http::common::error::HttpError;
+use crate::http::common::request::Received;
+use crate::http::common::response::{Answer, json};
 
 /// The number of compaction requests that may run or wait.
 const REQUESTS_MAX: usize = 16;
@@ -27,7 +26,7 @@ const WAIT_MAX: Duration = Duration::from_secs(300);
 pub fn usage(engine: &Engine) -> Answer {
     // Blocks on writes, as queries do.
     let databases = tokio::task::block_in_place(|| engine.usage(|_| true));
-    ping::json(StatusCode::OK, &json!({ "databases": databases }))
+    json(StatusCode::OK, &json!({ "databases": databases }))
 }
 
 /// The body of `POST /api/v1/compact`: the files to compact, and how long to wait.
@@ -111,7 +110,7 @@ impl Compactions {
             false => StatusCode::ACCEPTED,
         };
         let body = json!({ "done": is_done, "databases": left });
-        Ok(ping::json(status, &body))
+        Ok(json(status, &body))
     }
 
     /// Queues a compaction, or joins a queued one for the same files, so that repeated requests do not add work.

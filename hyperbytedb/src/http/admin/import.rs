@@ -11,11 +11,10 @@ use storage::{Engine, OldNames, Origin};
 use tokio::runtime::Handle;
 use tower::{Service, ServiceExt};
 
-use super::Answer;
-use super::error::HttpError;
-use super::ping;
-use super::request::{Parameters, Received};
-use super::write;
+use crate::http::common::error::HttpError;
+use crate::http::common::request::{Parameters, Received};
+use crate::http::common::response::{Answer, json};
+use crate::http::v1::write;
 
 /// `POST /api/v1/import?db=…`.
 ///
@@ -76,7 +75,7 @@ pub async fn handle(
     });
     let uploaded = uploaded.await.map_err(|_| HttpError::Broken)?;
     let uploaded = uploaded.map_err(|error| HttpError::Body(error.to_string()))?;
-    Ok(ping::json(StatusCode::OK, &json!(uploaded)))
+    Ok(json(StatusCode::OK, &json!(uploaded)))
 }
 
 /// A misspelt `dry_run` or `timezone` would store points that are hard to remove.

@@ -2,12 +2,12 @@
 
 use auth::Exposed;
 use http_server::layers::Class;
+use hyper::header::CONTENT_TYPE;
 use hyper::{HeaderMap, Method};
+use proto::frame;
 use services::monitor::{Counter, Statistics};
 
-use super::cluster::Operation;
-use super::error::HttpError;
-use super::replicate;
+use super::common::error::HttpError;
 
 /// A path and its properties.
 pub struct Route {
@@ -62,6 +62,18 @@ pub enum Action {
     DebugVars,
     LogLevel,
     Cluster(Operation),
+}
+
+/// The operation of a route below `/cluster/`, or of `/internal/drain`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Operation {
+    Metrics,
+    Nodes,
+    Leader,
+    Replicas,
+    AddNode,
+    RemoveNode,
+    Drain,
 }
 
 /// The users that may access a route if authentication is on.
@@ -175,13 +187,18 @@ pub fn label_of(path: &str) -> &'static str {
     find(path).map_or("other", |route| route.path)
 }
 
+/// Returns true if a request contains WAL entries.
+pub fn brings_entries(headers: &HeaderMap) -> bool {
+    headers
+        .get(CONTENT_TYPE)
+        .is_some_and(|given| given.as_bytes() == frame::CONTENT_TYPE.as_bytes())
+}
+
 /// The class of a request, which decides the limits that apply.
 #[must_use]
 pub fn class_of(path: &str, headers: &HeaderMap) -> Class {
     match find(path) {
-        Some(route) if route.action == Action::Write && replicate::brings_entries(headers) => {
-            Class::Peer
-        }
+        Some(route) if route.action == Action::Write && brings_entries(headers) => Class::Peer,
         Some(route) => route.class,
         None => Class::Other,
     }
@@ -467,7 +484,7 @@ Clients of InfluxDB 1.x, and the writing half of those for 2.x, find the paths t
 `Token user:password`) or into the parameters `u` and `p`. An error is JSON with a member `error`.
 Requests that [foreign web pages](security.md#web-pages) send through a browser get 403.
 
-This page is generated from `hyperbytedb/src/http/route.rs`.
+This page is generated from `hyperbytedb/src/http/route_table.rs`.
 
 | Path | Methods | Open to |
 |---|---|---|

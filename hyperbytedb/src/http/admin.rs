@@ -1,0 +1,10 @@
+//! The handlers of HyperbyteDB's own API for operators, subcommands and the console.
+
+pub mod backup;
+pub mod cardinality;
+pub mod cluster;
+pub mod compaction;
+pub mod files;
+pub mod import;
+pub mod migration;
+pub mod monitoring;

@@ -1,0 +1,10 @@
+//! What all handlers share: requests, responses, errors and formats.
+
+pub mod compress;
+pub mod cors;
+pub mod error;
+pub mod format;
+pub mod gzip;
+pub mod request;
+pub mod response;
+pub mod target;

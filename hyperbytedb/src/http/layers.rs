@@ -1,0 +1,5 @@
+//! Connects the generic middleware of `http_server` to the routes, users and errors of this server.
+
+pub mod access;
+pub mod error_response;
+pub mod origin;

@@ -1,0 +1,4 @@
+//! The handlers of InfluxDB's 2.x API, except for writes.
+
+pub mod buckets;
+pub mod delete;
