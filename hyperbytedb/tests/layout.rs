@@ -1,5 +1,5 @@
-//! Checks that the modules of the server depend on each other in one direction only, and that the crates below it do
-//! not depend on it. Cargo cannot enforce this within a crate, so this test reads the `use` lines.
+//! Checks that the modules of the server, and the crates of the workspace, depend on each other in one direction only.
+//! Cargo cannot enforce this within a crate, so this test reads the `use` lines.
 
 // A failed `unwrap` simply fails the test.
 #![allow(clippy::unwrap_used)]
@@ -7,97 +7,155 @@
 mod arrows;
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use arrows::Arrows;
 
-/// From bottom to top: a module may use those in earlier rows.
-const PROCESS: &[&[&str]] = &[&["http"], &["app"]];
+/// From bottom to top: an entry may use those in earlier rows.
+type Levels = &'static [&'static [&'static str]];
 
-/// The same for the crate `node`.
-const NODE: &[&[&str]] = &[
-    &["http_client", "labelled", "outlive"],
-    &["cardinality", "export", "layers", "worker"],
-    &["auth", "feed", "memory", "mirror", "server"],
-    &["migration", "summary"],
-    &["monitor"],
-    &["subscriber"],
-    &["write"],
-    &["statements"],
-    &["prometheus"],
-    &["continuous", "first_start"],
-    &["udp"],
-    &["config"],
+/// The modules of each directory.
+const MODULES: &[(&str, Levels)] = &[
+    ("src", &[&["http"], &["app"]]),
+    (
+        "src/http",
+        &[
+            &["common", "service"],
+            &["route_table"],
+            &["console", "replicate", "v1", "v2"],
+            &["admin"],
+            &["dispatch"],
+            &["layers"],
+        ],
+    ),
+    (
+        "src/http/common",
+        &[
+            &["cors", "format", "response"],
+            &["compress", "error"],
+            &["gzip"],
+            &["request"],
+            &["target"],
+        ],
+    ),
+    (
+        "crates/http-server/src",
+        &[&["detach", "metric_cache"], &["layers"], &["server"]],
+    ),
+    (
+        "crates/services/src",
+        &[
+            &["cardinality", "memory", "migration", "statement_summary"],
+            &["monitor"],
+            &["subscriber"],
+            &["write"],
+            &["statements", "udp"],
+            &["bootstrap", "prometheus"],
+        ],
+    ),
 ];
 
 #[test]
 fn folders_use_what_stands_below_them() {
-    for (source, levels) in [("src", PROCESS), ("crates/node/src", NODE)] {
+    for &(source, levels) in MODULES {
         let arrows = Arrows {
             levels,
             exceptions: &[],
             top: &["cli", "lib", "main"],
-            tests: &["tests", "authorize_tests", "cost"],
+            tests: &["tests", "cost"],
         };
         let wrong = arrows.wrong(&Path::new(env!("CARGO_MANIFEST_DIR")).join(source));
         assert!(wrong.is_empty(), "{wrong:#?}");
     }
 }
 
-/// The crates of this workspace that each crate below the server may use.
-const CRATES: [(&str, &[&str]); 10] = [
+/// The crates that only make sense in a whole process.
+const PROCESS_CRATES: [&str; 3] = ["daemon", "observability", "proto"];
+
+/// Each library below the program, and the other libraries that it may use. Those of the subcommands (`client`,
+/// `import`, `migrate`, `commands`) use none of the server's, and the other way round.
+#[rustfmt::skip]
+const CRATES: &[(&str, &[&str])] = &[
     ("chdb", &[]),
+    ("http-client", &[]),
     ("influxdb-files", &[]),
     ("influxql", &[]),
     ("points", &[]),
+    ("s3", &[]),
     ("compare", &["influxql"]),
     ("file-formats", &["points"]),
     ("storage", &["points"]),
     ("query", &["chdb", "influxql", "points", "storage"]),
-    (
-        "node",
-        &[
-            "bucket",
-            "chdb",
-            "influxql",
-            "observability",
-            "points",
-            "query",
-            "storage",
-        ],
-    ),
-    (
-        "commands",
-        &[
-            "bucket",
-            "compare",
-            "file-formats",
-            "influxdb-files",
-            "influxql",
-            "node",
-            "points",
-            "storage",
-        ],
-    ),
+    ("config", &["influxql", "points", "s3", "storage"]),
+    ("export-formats", &["influxql", "points", "storage"]),
+    ("migration-protocol", &["influxql", "points", "storage"]),
+    ("mirror", &["config", "s3", "storage"]),
+    ("http-server", &["config"]),
+    ("auth", &["http-server", "influxql", "query", "storage"]),
+    ("replication", &["http-server", "points", "query", "storage"]),
+    ("services", &[
+        "auth", "chdb", "config", "http-client", "http-server", "influxql", "migration-protocol", "mirror", "points",
+        "query", "replication", "storage",
+    ]),
+    ("continuous-queries", &["auth", "influxql", "points", "query", "replication", "services", "storage"]),
+    ("client", &["config", "http-client", "influxql"]),
+    ("import", &["client", "file-formats", "influxql", "points"]),
+    ("migrate", &["client", "influxdb-files", "influxql", "migration-protocol", "points", "storage"]),
+    ("commands", &[
+        "client", "compare", "config", "export-formats", "file-formats", "import", "influxql", "mirror", "s3",
+        "storage",
+    ]),
 ];
+
+fn crates_directory() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("crates")
+}
+
+/// The names in the section `[dependencies]` of a crate.
+fn dependencies(name: &str) -> Vec<String> {
+    let manifest = fs::read_to_string(crates_directory().join(name).join("Cargo.toml")).unwrap();
+    let section = manifest.split("[dependencies]").nth(1).unwrap();
+    let lines = section.split("\n[").next().unwrap().lines();
+    let names = lines.filter_map(|line| line.split(['.', ' ']).next());
+    names.map(str::to_string).collect()
+}
 
 #[test]
 fn crates_use_what_stands_below_them() {
-    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("crates");
-    let ours = ["bucket", "chdb", "commands", "hyperbytedb", "influxql"];
-    let ours = ours
-        .into_iter()
-        .chain(["compare", "node", "observability", "points"]);
-    let ours = ours.chain(["file-formats", "influxdb-files", "query", "storage"]);
-    for (name, allowed) in CRATES {
-        let manifest = fs::read_to_string(crates.join(name).join("Cargo.toml")).unwrap();
-        let dependencies = manifest.split("[dependencies]").nth(1).unwrap();
-        let dependencies = dependencies.split("\n[").next().unwrap();
-        for used in ours.clone() {
-            let is_used = dependencies
-                .lines()
-                .any(|line| line.split(['.', ' ']).next() == Some(used));
-            assert!(!is_used || allowed.contains(&used), "{name} uses {used}");
+    let libraries: Vec<&str> = CRATES.iter().map(|(name, _)| *name).collect();
+    for entry in fs::read_dir(crates_directory()).unwrap() {
+        let name = entry.unwrap().file_name().into_string().unwrap();
+        let listed = CRATES.iter().find(|(listed, _)| *listed == name);
+        let (_, allowed) = listed.unwrap_or_else(|| panic!("{name} is missing in CRATES"));
+        for used in dependencies(&name) {
+            let used = used.as_str();
+            assert!(
+                !libraries.contains(&used) || allowed.contains(&used),
+                "{name} uses {used}"
+            );
+        }
+    }
+}
+
+/// The engine and the format libraries know nothing of processes, logging set-up or the cluster protocol.
+#[test]
+fn core_libraries_use_no_process_crates() {
+    let core = [
+        "chdb",
+        "compare",
+        "file-formats",
+        "influxdb-files",
+        "influxql",
+        "points",
+        "query",
+        "storage",
+    ];
+    for name in core {
+        for used in dependencies(name) {
+            assert!(
+                !PROCESS_CRATES.contains(&used.as_str()),
+                "{name} uses {used}"
+            );
         }
     }
 }

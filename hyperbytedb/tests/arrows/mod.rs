@@ -18,10 +18,10 @@ pub struct Arrows {
 }
 
 impl Arrows {
-    /// The violations in a source directory.
+    /// The violations in a source directory: the `src` of a crate, or the directory of a module in it.
     pub fn wrong(&self, source: &Path) -> Vec<String> {
         let mut wrong = Vec::new();
-        self.visit(source, None, &mut wrong);
+        self.visit(source, source, None, &mut wrong);
         wrong
     }
 
@@ -33,7 +33,13 @@ impl Arrows {
         level.unwrap_or_else(|| panic!("{module} has no level"))
     }
 
-    fn visit(&self, directory: &Path, module: Option<&str>, wrong: &mut Vec<String>) {
+    fn visit(
+        &self,
+        source: &Path,
+        directory: &Path,
+        module: Option<&str>,
+        wrong: &mut Vec<String>,
+    ) {
         for entry in fs::read_dir(directory).unwrap() {
             let path = entry.unwrap().path();
             let name = path.file_stem().unwrap().to_string_lossy().into_owned();
@@ -42,10 +48,13 @@ impl Arrows {
                 continue;
             }
             if path.is_dir() {
-                self.visit(&path, Some(module), wrong);
+                self.visit(source, &path, Some(module), wrong);
                 continue;
             }
-            for used in used_by(&fs::read_to_string(&path).unwrap()) {
+            if path.extension().is_none_or(|extension| extension != "rs") {
+                continue;
+            }
+            for used in used_by(source, &path) {
                 let pair = (module, used.as_str());
                 let is_below = self.level_of(&used) < self.level_of(module);
                 let is_allowed = used == module || is_below || self.exceptions.contains(&pair);
@@ -57,15 +66,44 @@ impl Arrows {
     }
 }
 
-/// The modules of the crate that a file uses.
-fn used_by(text: &str) -> BTreeSet<String> {
+/// The modules directly in `source` that a file uses, by a path from `crate` or from `super`.
+fn used_by(source: &Path, file: &Path) -> BTreeSet<String> {
+    let text = fs::read_to_string(file).unwrap();
     // Tests may use anything.
     let code = text.split("#[cfg(test)]").next().unwrap_or_default();
-    let after = code.split("crate::").skip(1);
-    let name = |rest: &str| -> String {
-        rest.chars()
-            .take_while(|letter| letter.is_ascii_lowercase() || *letter == '_')
-            .collect()
-    };
-    after.map(name).filter(|name| !name.is_empty()).collect()
+    let parents = source.iter().rev().take_while(|name| *name != "src");
+    let nested = parents.fold(String::new(), |path, name| {
+        format!("{}::{path}", name.display())
+    });
+    let depth = file.strip_prefix(source).unwrap().iter().count();
+    let mut used = BTreeSet::new();
+    for prefix in [format!("crate::{nested}"), "super::".repeat(depth)] {
+        for rest in code.split(&prefix).skip(1) {
+            used.extend(first_segments(rest).map(str::to_string));
+        }
+    }
+    // Only the root of a crate may pass on the types of its modules. Elsewhere, that would hide a dependency.
+    used.retain(|name| !nested.is_empty() || name.starts_with(char::is_lowercase));
+    used
+}
+
+/// The first segment of the path at the start of `text`, or of each path if it starts with a group in braces.
+fn first_segments(text: &str) -> impl Iterator<Item = &str> {
+    let mut starts = vec![0];
+    if text.starts_with('{') {
+        let mut depth = 0;
+        for (index, letter) in text.char_indices() {
+            depth += i32::from(letter == '{') - i32::from(letter == '}');
+            match (depth, letter) {
+                (0, _) => break,
+                (1, '{' | ',') => starts.push(index + 1),
+                _ => {}
+            }
+        }
+    }
+    starts.into_iter().filter_map(|start| {
+        let path = text[start..].trim_start();
+        let mut segments = path.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
+        segments.next().filter(|name| !name.is_empty())
+    })
 }
