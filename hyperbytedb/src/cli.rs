@@ -1,4 +1,5 @@
-//! Parses and dispatches the command line of `hyperbytedb`. The commands themselves are in the crate [`commands`].
+//! Parses and dispatches the command line of `hyperbytedb`. The commands themselves are in the crates [`commands`],
+//! [`import`] and [`migrate`].
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -8,18 +9,18 @@ use clap::error::{ContextKind, ContextValue};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
-
-use crate::app::{App, AppError};
+use client::output::{MISCONFIGURED, ended, fail, print, print_json};
 use commands::compact::Compact;
 use commands::inspect::Inspect;
-use commands::output::{MISCONFIGURED, ended, fail, print, print_json};
 use commands::{
-    backup, check, cluster, compact, convert, demo, doctor, export, files, health, import, inspect,
-    manual, migrate, query, restore,
+    backup, check, cluster, compact, convert, demo, doctor, export, files, health, inspect, manual,
+    query, restore,
 };
-use node::config::{self, Config};
-use observability::private_files::{keep_private, make_private};
+use config::Config;
+use daemon::private_files::{keep_private, make_private};
 use observability::secrets::redact_url;
+
+use crate::app::{App, AppError};
 
 /// The time to wait for the threads of abandoned requests before the process exits.
 const LEAVE: Duration = Duration::from_secs(1);

@@ -112,11 +112,11 @@ fn every_key_that_a_text_names_exists() {
         .collect();
     let root = process_tests::beside("..");
     let mut files = Vec::new();
-    for directory in ["docs", "hyperbytedb", "observability"] {
+    for directory in ["docs", "hyperbytedb", "observability", "crates/daemon"] {
         files_below(&root.join(directory), &[".rs", ".md"], &mut files);
     }
     // This file contains invalid keys on purpose.
-    files.retain(|file| !file.ends_with("config/tests.rs"));
+    files.retain(|file| !file.ends_with("config/src/tests.rs"));
     files.extend(["README.md", "ARCHITECTURE.md", "CHANGELOG.md"].map(|name| root.join(name)));
     let mut named = 0;
     let mut missing = Vec::new();

@@ -2,13 +2,12 @@
 
 use std::fmt::Write;
 
-use bucket::Bucket;
-use node::config::Config;
-use node::mirror;
+use client::output::{Failed, bytes, count, time};
+use config::Config;
+use s3::Bucket;
 use serde::Serialize;
 
 use crate::backup::damage_in;
-use crate::output::{Failed, bytes, count, time};
 use crate::store::Store;
 
 /// A file that differs from the manifest.

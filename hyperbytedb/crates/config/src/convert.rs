@@ -1,0 +1,619 @@
+//! A configuration file of InfluxDB 1.x as one of ours.
+
+mod rules;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use proto::config::mistake_in;
+use toml::{Table, Value};
+
+use self::rules::Form::{
+    self, Address, Limit, LogFormat, Mebibytes, Milliseconds, Same, Seconds, Size, Socket, Span,
+    Sync, Wait,
+};
+use self::rules::RULES;
+use self::rules::Rule::{self, Idle, Is, Unless};
+use super::Config;
+
+/// Services that nothing here stands for: they matter when they are switched on.
+const SERVICES: &[&str] = &["graphite", "collectd", "opentsdb"];
+
+/// MiB at which memory is written into files, unless there is less.
+const FLUSHED: i64 = 128;
+/// The limit of bodies for a configuration that has none.
+const ANY_BODY_BYTES: i64 = 256 << 20;
+
+/// A converted configuration.
+#[derive(Debug, Default)]
+pub struct Converted {
+    /// Ours.
+    pub ours: Table,
+    /// Keys that are set here because InfluxDB's default for them differs from ours.
+    pub added: Vec<String>,
+    /// Keys that have no effect here, with the reason.
+    pub idle: Vec<String>,
+    /// Keys that somebody relies on and that nothing here stands for.
+    pub unmatched: Vec<String>,
+}
+
+impl Converted {
+    /// Our file.
+    #[must_use]
+    pub fn toml(&self) -> String {
+        toml::to_string(&self.ours).unwrap_or_default()
+    }
+}
+
+/// Makes a configuration of the text of an `influxdb.conf`.
+///
+/// # Errors
+/// When it is no TOML.
+pub fn convert(text: &str) -> Result<Converted, String> {
+    let table = text.parse().map_err(|error| mistake_in(text, &error))?;
+    let mut converted = convert_layers(&[&table]);
+    listen_as_influxdb(&mut converted);
+    Ok(converted)
+}
+
+/// InfluxDB listens on all addresses where its file names none.
+fn listen_as_influxdb(converted: &mut Converted) {
+    let listens = |section: &str| {
+        let keys = converted.ours.get(section).and_then(Value::as_table);
+        let key = |name: &str| keys.and_then(|keys| keys.get(name));
+        (
+            key("bind_address").is_some(),
+            key("enabled") == Some(&Value::Boolean(true)),
+        )
+    };
+    let (http, (udp, has_udp)) = (listens("server").0, listens("udp"));
+    for (is_missing, theirs, ours, address) in [
+        (
+            !http,
+            "bind-address of [http]",
+            "server.bind_address",
+            "0.0.0.0",
+        ),
+        (
+            has_udp && !udp,
+            "bind-address of [[udp]]",
+            "udp.bind_address",
+            "0.0.0.0:8089",
+        ),
+    ] {
+        if is_missing {
+            put(&mut converted.ours, ours, address);
+            converted.added.push(format!(
+                "{theirs} is not given, so InfluxDB listens on all addresses; {ours} = {address:?} does the \
+                 same"
+            ));
+        }
+    }
+}
+
+/// Section and name of the key that a variable stands for, without its `INFLUXDB_`.
+pub fn key_of_variable(variable: &str) -> Option<(&'static str, &str)> {
+    let upper = |text: &str| text.replace(['-', '.'], "_").to_uppercase();
+    let in_section = |section: &str| match section {
+        "" => Some(variable),
+        section => variable.strip_prefix(&upper(section))?.strip_prefix('_'),
+    };
+    let mut rules = RULES.iter();
+    let named = rules.find(|(section, name, _)| in_section(section) == Some(&upper(name)));
+    if let Some((section, name, _)) = named {
+        return Some((section, name));
+    }
+    let mut rules = RULES.iter().filter(|(_, name, _)| *name == "*");
+    rules.find_map(|(section, _, _)| Some((*section, in_section(section)?)))
+}
+
+/// The keys of several tables of InfluxDB's settings, each with its section. Later tables override earlier ones.
+pub(super) fn flat_layers(layers: &[&Table]) -> BTreeMap<String, Value> {
+    layers.iter().flat_map(|layer| flat("", layer)).collect()
+}
+
+/// Converts tables of InfluxDB's settings, of which later ones override earlier ones.
+pub(super) fn convert_layers(layers: &[&Table]) -> Converted {
+    let (mut ours, mut converted) = (Table::new(), Converted::default());
+    for (key, value) in flat_layers(layers) {
+        let section = key.split('.').next().unwrap_or_default();
+        if SERVICES.contains(&section) {
+            if key == format!("{section}.enabled") && value.as_bool() == Some(true) {
+                converted.unmatched.push(format!(
+                    "{key}: this protocol is not supported; use Telegraf to receive it"
+                ));
+            }
+            continue;
+        }
+        let told = told(&value);
+        match rule_of(&key) {
+            Some(Is(name, form)) => {
+                if !take(&mut ours, name, *form, &value) {
+                    converted
+                        .unmatched
+                        .push(format!("{key} = {told}: invalid value"));
+                }
+            }
+            Some(Idle(reason)) => converted.idle.push(format!("{key}: {reason}")),
+            Some(Unless(harmless)) if told == *harmless => {}
+            // Headers and misspelt keys may hold secrets, so their values are left out.
+            Some(Unless(_)) if key.starts_with("http.headers.") => {
+                converted.unmatched.push(format!("{key}: not supported"));
+            }
+            Some(Unless(_)) => converted
+                .unmatched
+                .push(format!("{key} = {told}: not supported")),
+            None => converted
+                .unmatched
+                .push(format!("{key}: InfluxDB has no such key")),
+        }
+    }
+    converted
+        .unmatched
+        .extend(layers.iter().flat_map(|layer| further(layer)));
+    leave_out_certificates(&mut ours);
+    hold_a_body(&mut ours);
+    converted.ours = ours;
+    converted
+}
+
+/// All keys with their sections, in small letters, which InfluxDB does not tell from others; of sections that may be
+/// there more than once, the first that is switched on.
+fn flat(before: &str, table: &Table) -> Vec<(String, Value)> {
+    let mut keys = Vec::new();
+    for (name, value) in table {
+        let key = format!("{before}{}", name.to_lowercase());
+        let first = || sections(value).first().copied();
+        match value.as_table().or_else(first) {
+            Some(inner) => keys.extend(flat(&format!("{key}."), inner)),
+            None => keys.push((key, value.clone())),
+        }
+    }
+    keys
+}
+
+/// The sections of one name, those that are switched on before others.
+fn sections(value: &Value) -> Vec<&Table> {
+    let list = value.as_array().into_iter().flatten();
+    let mut sections: Vec<&Table> = list.filter_map(Value::as_table).collect();
+    sections.sort_by_key(|section| !is_on(section));
+    sections
+}
+
+fn is_on(section: &Table) -> bool {
+    section.get("enabled").and_then(Value::as_bool) == Some(true)
+}
+
+/// Names the listeners behind the first of each kind: there is one here.
+fn further(given: &Table) -> Vec<String> {
+    let mut named = Vec::new();
+    for (name, value) in given {
+        for section in sections(value)
+            .into_iter()
+            .skip(1)
+            .filter(|section| is_on(section))
+        {
+            let key = |key: &str| section.get(key).map(told).unwrap_or_default();
+            named.push(format!(
+                "another [[{name}]] (bind-address {:?}, database {:?}): only one is supported; use Telegraf \
+                 for the other",
+                key("bind-address"),
+                key("database")
+            ));
+        }
+    }
+    named
+}
+
+fn rule_of(key: &str) -> Option<&'static Rule> {
+    let (section, name) = key.rsplit_once('.').unwrap_or(("", key));
+    let find = |wanted: &str| {
+        let mut rules = RULES.iter();
+        rules.find(|(of, name, _)| *of == section && *name == wanted)
+    };
+    let found = find(name).or_else(|| find("*"));
+    found.map(|(_, _, rule)| rule)
+}
+
+fn told(value: &Value) -> String {
+    value
+        .as_str()
+        .map_or_else(|| value.to_string(), str::to_string)
+}
+
+/// Sets a key of ours.
+pub fn put(ours: &mut Table, key: &str, value: impl Into<Value>) {
+    let (section, name) = key.rsplit_once('.').unwrap_or(("", key));
+    let section = ours
+        .entry(section)
+        .or_insert_with(|| Value::Table(Table::new()));
+    if let Some(section) = section.as_table_mut() {
+        section.insert(name.to_string(), value.into());
+    }
+}
+
+/// Parses a boolean as Go does.
+pub(super) fn parse_bool(text: &str) -> Option<bool> {
+    match text {
+        "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
+        "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
+        _ => None,
+    }
+}
+
+/// A value as our key has it: variables are texts.
+fn typed(key: &str, value: &Value) -> Value {
+    let (section, name) = key.rsplit_once('.').unwrap_or(("", key));
+    let defaults = Table::try_from(Config::default()).unwrap_or_default();
+    let default = defaults.get(section).and_then(|keys| keys.get(name));
+    let text = value.as_str().unwrap_or_default();
+    let typed = match default {
+        Some(Value::Boolean(_)) => parse_bool(text).map(Value::from),
+        Some(Value::Integer(_)) => text.parse::<i64>().ok().map(Value::from),
+        _ => None,
+    };
+    typed.unwrap_or_else(|| value.clone())
+}
+
+/// Sets our key; false when the value is not understood.
+fn take(ours: &mut Table, key: &str, form: Form, value: &Value) -> bool {
+    let value = &match value {
+        Value::String(_) if matches!(form, Same | Limit) => typed(key, value),
+        _ => value.clone(),
+    };
+    // In all units 0 is the same.
+    let is_zero = value.as_integer() == Some(0) || value.as_str() == Some("0");
+    let duration = || {
+        // A bare number is one of nanoseconds.
+        let number = value.as_integer().or_else(|| value.as_str()?.parse().ok());
+        let nanoseconds = number.or_else(|| influxql::parse_duration(value.as_str()?).ok())?;
+        Some(Duration::from_nanos(u64::try_from(nanoseconds).ok()?))
+    };
+    let number = |time: Duration, unit: u128| i64::try_from(time.as_nanos().div_ceil(unit)).ok();
+    let taken: Option<Value> = match form {
+        Same => Some(value.clone()),
+        Limit if value.as_integer() == Some(0) => return true,
+        Limit => value.as_integer().map(Value::from),
+        Size => bytes_of(value).map(|bytes| match bytes {
+            0 => ANY_BODY_BYTES.into(),
+            bytes => bytes.into(),
+        }),
+        Span if is_zero => return true,
+        Span => duration().and_then(|time| {
+            let nanoseconds = i64::try_from(time.as_nanos()).ok()?;
+            Some(influxql::format_duration(nanoseconds).into())
+        }),
+        Mebibytes if bytes_of(value) == Some(0) => return true,
+        Mebibytes => bytes_of(value).map(|bytes| {
+            let mebibytes = (bytes >> 20).max(1);
+            if mebibytes < FLUSHED {
+                put(ours, "flush.wal_size_threshold_mb", mebibytes);
+            }
+            mebibytes.into()
+        }),
+        Seconds => duration()
+            .and_then(|time| number(time, 1_000_000_000))
+            .map(Value::from),
+        Wait if duration() == Some(Duration::ZERO) => return true,
+        Milliseconds | Wait => duration()
+            .and_then(|time| number(time, 1_000_000))
+            .map(Value::from),
+        LogFormat => Some(
+            if value.as_str() == Some("json") {
+                "json"
+            } else {
+                "text"
+            }
+            .into(),
+        ),
+        Sync => duration().map(|time| match time.as_nanos() {
+            0 => "always".into(),
+            _ => {
+                let every = number(time, 1_000_000).unwrap_or(i64::MAX);
+                put(ours, "wal.sync_interval_ms", every);
+                "interval".into()
+            }
+        }),
+        Socket => address_of(value).map(|(host, port)| match host.contains(':') {
+            true => format!("[{host}]:{port}").into(),
+            false => format!("{host}:{port}").into(),
+        }),
+        Address => address_of(value).map(|(host, port)| {
+            put(ours, "server.port", port);
+            host.into()
+        }),
+    };
+    let is_understood = taken.is_some();
+    if let Some(taken) = taken {
+        put(ours, key, taken);
+    }
+    is_understood
+}
+
+/// Of a number or a text: `50m` and `1GiB` are binary units, `50MB` is a decimal one.
+fn bytes_of(value: &Value) -> Option<i64> {
+    let Some(text) = value.as_str() else {
+        return value.as_integer();
+    };
+    let text = text.trim().to_ascii_lowercase();
+    let end = text.find(|letter: char| letter.is_ascii_alphabetic());
+    let (number, unit) = text.split_at(end.unwrap_or(text.len()));
+    let unit: f64 = match unit {
+        "" | "b" => 1.0,
+        "k" | "kib" => 1024.0,
+        "m" | "mib" => 1_048_576.0,
+        "g" | "gib" => 1_073_741_824.0,
+        "t" | "tib" => 1_099_511_627_776.0,
+        "kb" => 1e3,
+        "mb" => 1e6,
+        "gb" => 1e9,
+        "tb" => 1e12,
+        _ => return None,
+    };
+    let bytes = number.trim().parse::<f64>().ok()? * unit;
+    (0.0..9e15).contains(&bytes).then_some(bytes as i64)
+}
+
+/// `:8086` is every address of the machine.
+fn address_of(value: &Value) -> Option<(String, i64)> {
+    let (host, port) = value.as_str()?.rsplit_once(':')?;
+    let host = match host.trim_matches(['[', ']']) {
+        "" => "0.0.0.0",
+        "localhost" => "127.0.0.1",
+        host => host,
+    };
+    Some((host.to_string(), i64::from(port.parse::<u16>().ok()?)))
+}
+
+/// Memory for all bodies has to hold at least one with what it is after decompression, which may be ten times
+/// as much. InfluxDB has no such bound.
+fn hold_a_body(ours: &mut Table) {
+    let server = ours.get("server").and_then(Value::as_table);
+    let body = server.and_then(|server| server.get("max_body_size_bytes")?.as_integer());
+    let Some(body) = body else {
+        return;
+    };
+    let (needed, usual) = (
+        body.saturating_mul(11),
+        Config::default().server.body_memory_max_mb,
+    );
+    let mebibytes = (needed >> 20) + 1;
+    if usize::try_from(mebibytes).is_ok_and(|mebibytes| mebibytes > usual) {
+        put(ours, "server.body_memory_max_mb", mebibytes);
+    }
+}
+
+/// InfluxDB's file names a certificate that need not be there, and its key may be in the same file.
+fn leave_out_certificates(ours: &mut Table) {
+    let Some(server) = ours.get_mut("server").and_then(Value::as_table_mut) else {
+        return;
+    };
+    if server.get("tls_enabled").and_then(Value::as_bool) != Some(true) {
+        server.remove("tls_cert_path");
+        server.remove("tls_key_path");
+        return;
+    }
+    let key = server.get("tls_key_path").and_then(Value::as_str);
+    if key.unwrap_or_default().is_empty()
+        && let Some(certificate) = server.get("tls_cert_path").cloned()
+    {
+        server.insert("tls_key_path".into(), certificate);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const GIVEN: &str = r#"
+        reporting-enabled = false
+        [data]
+          dir = "/var/lib/influxdb/data"
+          cache-max-memory-size = "1g"
+          wal-fsync-delay = "100ms"
+        [coordinator]
+          query-timeout = "1m30s"
+          max-select-series = 7
+        [http]
+          bind-address = ":9999"
+          https-enabled = true
+          https-certificate = "/etc/ssl/influxdb.pem"
+          max-connection-limit = 0
+          bnid-address = "x"
+        [[graphite]]
+          enabled = true
+          database = "graphite"
+        [[collectd]]
+          enabled = false
+        [[udp]]
+          enabled = true
+          bind-address = ":8089"
+          batch-timeout = "2s"
+    "#;
+
+    #[test]
+    fn a_larger_body_needs_more_memory() {
+        let converted = convert("[http]\nbind-address = \"\"\nmax-body-size = 50000000").unwrap();
+        let wanted = "[server]\nmax_body_size_bytes = 50000000\nbody_memory_max_mb = 525";
+        let mut ours = converted.ours;
+        ours["server"]
+            .as_table_mut()
+            .unwrap()
+            .remove("bind_address");
+        assert_eq!(ours, wanted.parse::<Table>().unwrap());
+    }
+
+    #[test]
+    fn values_are_read_as_influxdb_reads_them() {
+        let of = |section: &str, key: &str, value: &str| {
+            let text = format!("[{section}]\n{key} = {value}");
+            let converted = convert(&text).unwrap();
+            assert_eq!(converted.unmatched, [""; 0], "{text}");
+            let ours = converted.ours;
+            let keys = ours.iter().flat_map(|(_, keys)| keys.as_table().unwrap());
+            let keys = keys.filter(|(name, _)| *name != "bind_address");
+            let keys: Vec<String> = keys
+                .map(|(name, value)| format!("{name} = {value}"))
+                .collect();
+            keys.join(", ")
+        };
+        for (value, bytes) in [
+            ("1000", "1000"),
+            ("\"512k\"", "524288"),
+            ("\"1MiB\"", "1048576"),
+            ("\"1.5 MB\"", "1500000"),
+        ] {
+            let wanted = format!("max_body_size_bytes = {bytes}");
+            assert_eq!(of("http", "max-body-size", value), wanted);
+        }
+        let any = of("http", "max-body-size", "0");
+        assert!(any.contains("max_body_size_bytes = 268435456"), "{any}");
+        assert_eq!(
+            of("data", "cache-max-memory-size", "\"1GiB\""),
+            "cache_max_memory_mb = 1024"
+        );
+        assert_eq!(of("data", "cache-max-memory-size", "0"), "");
+        assert_eq!(of("data", "engine", "\"tsm1\""), "");
+        assert_eq!(
+            of("coordinator", "query-timeout", "30000000000"),
+            "query_timeout_secs = 30"
+        );
+        assert_eq!(
+            of("http", "enqueued-write-timeout", "30000000000"),
+            "request_queue_timeout_ms = 30000"
+        );
+        assert_eq!(
+            of("retention", "check-interval", "1800000000000"),
+            "interval = \"30m\""
+        );
+        assert_eq!(of("HTTP", "Auth-Enabled", "true"), "enabled = true");
+    }
+
+    #[test]
+    fn what_listens_there_listens_here_or_is_named() {
+        let listeners = r#"
+            [[udp]]
+            enabled = true
+            database = "one"
+            [[udp]]
+            enabled = false
+            [[udp]]
+            enabled = true
+            bind-address = ":8090"
+            database = "two"
+        "#;
+        let converted = convert(listeners).unwrap();
+        let wanted = r#"
+            [server]
+            bind_address = "0.0.0.0"
+            [udp]
+            enabled = true
+            bind_address = "0.0.0.0:8089"
+            database = "one"
+        "#;
+        assert_eq!(converted.ours, wanted.parse::<Table>().unwrap());
+        assert_eq!(converted.added.len(), 2);
+        assert!(converted.added[0].starts_with("bind-address of [http] is not given"));
+        let [second] = converted.unmatched.as_slice() else {
+            panic!("{:?}", converted.unmatched);
+        };
+        assert!(
+            second.contains(":8090") && second.contains("two"),
+            "{second}"
+        );
+    }
+
+    #[test]
+    fn keys_become_ours_or_are_named() {
+        let converted = convert(GIVEN).unwrap();
+        let ours: Table = converted.toml().parse().unwrap();
+        let wanted = r#"
+            [storage]
+            cache_max_memory_mb = 1024
+            [wal]
+            sync = "interval"
+            sync_interval_ms = 100
+            [server]
+            query_timeout_secs = 90
+            bind_address = "0.0.0.0"
+            port = 9999
+            tls_enabled = true
+            tls_cert_path = "/etc/ssl/influxdb.pem"
+            tls_key_path = "/etc/ssl/influxdb.pem"
+            [udp]
+            enabled = true
+            bind_address = "0.0.0.0:8089"
+            batch_timeout = "2s"
+        "#;
+        assert_eq!(ours, wanted.parse::<Table>().unwrap());
+        let mut unmatched = converted.unmatched;
+        unmatched.sort();
+        let [series, graphite, unknown] = unmatched.as_slice() else {
+            panic!("{unmatched:?}");
+        };
+        assert!(series.starts_with("coordinator.max-select-series = 7"));
+        assert!(graphite.starts_with("graphite.enabled"));
+        assert!(unknown.starts_with("http.bnid-address: InfluxDB has no such key"));
+        assert!(
+            converted
+                .idle
+                .iter()
+                .any(|key| key.starts_with("data.dir: "))
+        );
+    }
+
+    /// The keys that later versions add to what `influxd config` of 1.6 prints.
+    #[test]
+    fn defaults_of_later_versions_have_a_match() {
+        let later = r#"
+            reporting-disabled = false
+            [data]
+            aggressive-points-per-block = 10000
+            ingress-metric-by-login-enabled = false
+            ingress-metric-by-measurement-enabled = false
+            max-concurrent-deletes = 1
+            series-id-set-cache-size = 100
+            series-id-set-cache-max-size = 0
+            series-id-set-cache-target-hit-rate = 0.0
+            series-id-set-cache-shrink-conservatism = 2.5
+            strict-error-handling = false
+            tar-stream-buffer-size = 1048576
+            [coordinator]
+            log-timedout-queries = false
+            termination-query-log = false
+            [http]
+            enqueued-write-timeout = 0
+            prom-read-auth-enabled = false
+            https-insecure-certificate = false
+            user-query-bytes-enabled = false
+            [[udp]]
+            writers = 1
+        "#;
+        let converted = convert(later).unwrap();
+        assert_eq!(converted.unmatched, [""; 0]);
+        let wanted = "[server]\nbind_address = \"0.0.0.0\"";
+        assert_eq!(converted.ours, wanted.parse::<Table>().unwrap());
+    }
+
+    /// Every key that a rule makes is one of ours, and takes what it makes.
+    #[test]
+    fn what_is_made_can_be_used() {
+        let mut ours = Table::new();
+        for (section, name, rule) in RULES {
+            let Is(key, form) = rule else { continue };
+            let value: Value = match form {
+                Same | LogFormat => continue,
+                Address | Socket => "127.0.0.1:8086".into(),
+                Limit => 100.into(),
+                Mebibytes => "50m".into(),
+                Size => "1m".into(),
+                Seconds | Milliseconds | Wait | Sync | Span => "10s".into(),
+            };
+            assert!(take(&mut ours, key, *form, &value), "{section}.{name}");
+        }
+        let directory = tempfile::tempdir().unwrap();
+        let place = directory.path().join("node.toml");
+        std::fs::write(&place, toml::to_string(&ours).unwrap()).unwrap();
+        crate::load(Some(&place)).unwrap();
+    }
+}

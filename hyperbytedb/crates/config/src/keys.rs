@@ -1,0 +1,386 @@
+//! Every key with its default and what it means; `docs/configuration.md` is made of this.
+
+use proto::section;
+use serde::{Deserialize, Serialize};
+
+use proto::config::{Cluster, HintedHandoff};
+
+use super::observe::{Logging, Metrics, StatementSummary};
+
+/// The whole configuration.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Config {
+    pub server: Server,
+    pub storage: Storage,
+    pub wal: Wal,
+    pub flush: Flush,
+    pub write: Write,
+    pub udp: Udp,
+    pub subscriptions: Subscriptions,
+    pub query: Query,
+    pub chdb: Chdb,
+    pub cardinality: Cardinality,
+    pub auth: Auth,
+    pub console: Console,
+    pub cluster: Cluster,
+    pub compaction: Compaction,
+    pub continuous_queries: ContinuousQueries,
+    pub retention: Retention,
+    pub statement_summary: StatementSummary,
+    pub hinted_handoff: HintedHandoff,
+    pub rate_limit: RateLimit,
+    pub metrics: Metrics,
+    pub logging: Logging,
+}
+
+section! {
+    /// The HTTP server.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    pub struct Server {
+        /// IP address to listen on.
+        pub bind_address: String = "127.0.0.1".into(),
+        /// Port to listen on. 0 picks a free port and logs it.
+        pub port: u16 = 8086,
+        /// Origins of web pages that may use the node through a browser, such as `https://grafana.example.com`, besides
+        /// the console and pages in the local network. `*` allows all. With `auth.enabled`, an empty list allows all,
+        /// too. A variable separates entries with commas. See [security.md](security.md#web-pages).
+        pub allowed_origins: Vec<String> = Vec::new(),
+        /// Maximum size of a request body in bytes, as sent. Larger requests get 413.
+        pub max_body_size_bytes: usize = 25_000_000,
+        /// Maximum size of a request body in bytes after decompression. Larger requests get 413. 0 = ten times
+        /// `server.max_body_size_bytes`.
+        pub max_decompressed_body_size_bytes: usize = 0,
+        /// Maximum number of points in a write. Larger writes get 413. 0 = limited only by the size of the body.
+        pub max_points_per_request: usize = 0,
+        /// Seconds after which a write gets 503. Its outcome is unknown then: the write continues and is stored if
+        /// possible. 0 = no limit.
+        pub request_timeout_secs: u64 = 30,
+        /// Maximum run time of a statement in seconds, excluding the time its client takes to read. The engine stops
+        /// statements that take longer. 0 = no limit.
+        pub query_timeout_secs: u64 = 0,
+        /// Maximum number of query requests that execute concurrently. Others wait. Requests that wait for their
+        /// client to read do not count. 0 = twice `chdb.pool_size`.
+        pub max_concurrent_queries: usize = 0,
+        /// Maximum number of concurrent writes, and of concurrent other requests. Eight times as many may wait, and
+        /// any more get 503. 0 = 16 per core, at least 256.
+        pub max_concurrent_requests: usize = 0,
+        /// Milliseconds that a request may wait in the queue before it gets 503.
+        pub request_queue_timeout_ms: u64 = 1000,
+        /// Maximum number of open connections, or three quarters of the process's open file limit if that is lower. At
+        /// the limit, the longest idle connections are closed and new ones wait.
+        pub max_connections: usize = 10_000,
+        /// Maximum size of a request's head in bytes, including the path. Larger heads get 431, as do requests with
+        /// more than 100 headers. Paths longer than 65534 bytes get 414.
+        pub max_header_bytes: usize = 128 << 10,
+        /// Seconds that a client may take to send a request's head, from its first byte on, or to complete a TLS
+        /// handshake. After that, it gets 408 and the connection is closed.
+        pub header_timeout_secs: u64 = 10,
+        /// Seconds that a request body may stall before the request gets 503, or that a client may stop reading its
+        /// response. A body slower than 1 KiB/s must arrive within this time in total.
+        pub body_timeout_secs: u64 = 20,
+        /// Seconds after which an idle connection is closed.
+        pub idle_timeout_secs: u64 = 180,
+        /// Maximum MiB of memory for the bodies of all unfinished requests, both as sent and after decompression.
+        /// Requests that exceed it get 503.
+        pub body_memory_max_mb: usize = 512,
+        /// Seconds that requests may take to finish after SIGTERM. Requests that take longer are logged.
+        pub shutdown_grace_secs: u64 = 10,
+        /// Flush memory to files before the process exits. Otherwise, the next start replays the WAL.
+        pub flush_on_shutdown: bool = true,
+        /// Serve HTTPS, and only HTTPS, on the port.
+        pub tls_enabled: bool = false,
+        /// PEM file with the server certificate, followed by the intermediate certificates.
+        pub tls_cert_path: String = String::new(),
+        /// PEM file with the private key of the certificate (PKCS#8, PKCS#1 or SEC1, without a passphrase).
+        pub tls_key_path: String = String::new(),
+        /// PEM file with the CA certificates that verify the certificates of clients and other nodes. Empty = no
+        /// client certificates are requested.
+        pub tls_client_ca_path: String = String::new(),
+        /// Also listen on a Unix socket.
+        pub unix_socket_enabled: bool = false,
+        /// Path of the Unix socket. A socket left behind by a killed node is replaced.
+        pub unix_socket_path: String = "/var/run/hyperbytedb.sock".into(),
+    }
+}
+
+section! {
+    /// Directories and limits of the storage engine.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    pub struct Storage {
+        /// Where to store files: `local`, or `s3` to also upload them to a bucket.
+        pub backend: String = "local".into(),
+        /// Directory of the Parquet files.
+        pub data_dir: String = "./data/files".into(),
+        /// Directory of the write-ahead log (RocksDB). Must differ from `storage.meta_dir`.
+        pub wal_dir: String = "./data/wal".into(),
+        /// Directory of the schema and the file catalog (RocksDB).
+        pub meta_dir: String = "./data/meta".into(),
+        /// Maximum MiB of points in memory. At the limit, writes wait and then get 503.
+        pub cache_max_memory_mb: usize = 512,
+        /// Minimum free space in MiB on the disks of the WAL and the files. Below it, writes get 503, queries
+        /// continue, and `/health` reports it. 0 = no limit.
+        pub disk_min_free_mb: u64 = 256,
+        /// The bucket.
+        pub s3: S3 = S3::default(),
+    }
+}
+
+section! {
+    /// The bucket that files are uploaded to with `storage.backend = "s3"`.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    pub struct S3 {
+        /// Name of the bucket.
+        pub bucket: String = String::new(),
+        /// Prefix of object names. Each node stores its objects in `node-{cluster.node_id}/` below it.
+        pub prefix: String = String::new(),
+        /// Region of the bucket. Empty = the region from `AWS_REGION` or a profile, otherwise `us-east-1`.
+        pub region: String = String::new(),
+        /// URL of an S3-compatible service. Empty = AWS.
+        pub endpoint: String = String::new(),
+        /// Where requests name the bucket: `host` (BUCKET.example.com), `path`, or `auto`: `host` for AWS, `path` for
+        /// other services.
+        pub addressing: String = "auto".into(),
+        /// Send the optional checksums, which buckets with Object Lock require: `on`, `off`, or `auto`: only to AWS,
+        /// since many other services reject them.
+        pub checksums: String = "auto".into(),
+        /// Server-side encryption: `AES256` or `aws:kms`. Empty = the default of the bucket.
+        pub sse: String = String::new(),
+        /// KMS key for `aws:kms`. Empty = the default key of the account.
+        pub kms_key_id: String = String::new(),
+        /// Access key ID. Empty = credentials from the environment, a profile (including `credential_process`) or the
+        /// machine's role.
+        pub access_key_id: String = String::new(),
+        /// Secret access key. Set both or neither.
+        pub secret_access_key: String = String::new(),
+        /// PEM file with the CA certificates for `storage.s3.endpoint`, in addition to those that the system trusts.
+        pub ca_path: String = String::new(),
+        /// How long to keep replaced files in the bucket.
+        pub delete_after: String = "1h".into(),
+        /// Age of a file's newest point at which the file is uploaded. `7d` keeps a week on the local disk only.
+        pub upload_after: String = "0s".into(),
+        /// Maximum MiB of uploaded files to also keep on the local disk. Above it, the files with the oldest points
+        /// are removed and read from the bucket.
+        pub cache_max_mb: u64 = 10_240,
+    }
+}
+
+section! {
+    /// The write-ahead log (WAL).
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    pub struct Wal {
+        /// When to sync writes to disk: `always` (before the response), `interval` or `off`.
+        pub sync: String = "always".into(),
+        /// Milliseconds between fsyncs with `wal.sync = "interval"`.
+        pub sync_interval_ms: u64 = 200,
+    }
+}
+
+section! {
+    /// Merging small files into larger ones.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    pub struct Compaction {
+        /// Merge the files of a day, and those of many small days, into fewer files.
+        pub enabled: bool = true,
+        /// Seconds between checks for files to compact. Each flush also triggers a check.
+        pub interval_secs: u64 = 300,
+        /// Number of similarly sized files that triggers a compaction while their day still receives writes.
+        pub min_files_to_compact: usize = 4,
+        /// Approximate maximum size of a compacted file in MiB.
+        pub target_file_size_mb: u64 = 256,
+        /// Seconds after the last write to a day until all its files are merged into one.
+        pub rest_secs: u64 = 3600,
+        /// Approximate maximum memory for compactions in MiB.
+        pub memory_max_mb: usize = 128,
+        /// Maximum number of concurrent compactions, each of a different measurement. 0 = 1, or 2 with 8 or more
+        /// cores.
+        pub max_threads: usize = 0,
+        /// Maximum MiB that compactions read and write per second. 0 = no limit.
+        pub max_mb_per_sec: u64 = 0,
+    }
+}
+
+section! {
+    /// Continuous queries.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    pub struct ContinuousQueries {
+        /// Run continuous queries.
+        pub enabled: bool = true,
+        /// Interval between checks for due queries. InfluxDB checks every second.
+        pub run_interval: String = "10s".into(),
+        /// Maximum number of queries that run concurrently (1 to 64).
+        pub max_concurrent: usize = 2,
+        /// Maximum run time of a query. `0s` = no limit.
+        pub timeout: String = "0s".into(),
+        /// How far back to compute missed intervals, for example after the node was down.
+        pub catch_up_max: String = "1d".into(),
+    }
+}
+
+section! {
+    /// Enforcement of retention policies.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    pub struct Retention {
+        /// Remove expired points from the disk. Queries never return them in any case.
+        pub enabled: bool = true,
+        /// Maximum interval between checks. Files are removed when they expire, and immediately when a policy is
+        /// shortened.
+        pub interval: String = "30m".into(),
+    }
+}
+
+section! {
+    /// Writing points from memory to files.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    pub struct Flush {
+        /// Seconds after which a point in memory is written to a file.
+        pub interval_secs: u64 = 600,
+        /// MiB of points in memory that trigger an earlier flush. At most `storage.cache_max_memory_mb`.
+        pub wal_size_threshold_mb: usize = 64,
+        /// Maximum time range of a file: `1d` or `1h`, in UTC.
+        pub time_bucket_duration: String = "1d".into(),
+        /// No effect: a flush writes all points in memory.
+        pub max_points_per_batch: usize = 0,
+        /// No effect: waiting writes share one WAL append, up to 512 requests or about 16 MiB.
+        pub wal_batch_size: usize = 64,
+        /// No effect: under concurrent load, group commit collects writes for up to about 2 ms; a single writer never waits.
+        pub wal_batch_delay_us: u64 = 200,
+        /// Milliseconds that a write waits for free memory before it gets 503.
+        pub wal_enqueue_timeout_ms: u64 = 5000,
+    }
+}
+
+section! {
+    /// Format and limits of points.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    pub struct Write {
+        /// Accept unsigned integers such as `42u`. InfluxDB 1.x answers `invalid number`.
+        pub unsigned_integers: bool = false,
+        /// Maximum length of a string field in bytes. Points with a longer one are rejected. 0 = no limit.
+        pub max_string_bytes: usize = 1_048_576,
+        /// Store integers such as `42i` as floats in fields with floats. Otherwise such points are rejected, as in
+        /// InfluxDB.
+        pub widen_integers: bool = false,
+        /// Seconds for which writes to the old name of a database or measurement go to the new one. The value at the
+        /// time of the rename counts. The default is 30 days.
+        pub rename_forwarding_secs: u64 = 2_592_000,
+    }
+}
+
+section! {
+    /// Delivery of accepted points to the destinations of `CREATE SUBSCRIPTION`.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    pub struct Subscriptions {
+        /// Deliver points to subscriptions.
+        pub enabled: bool = true,
+        /// Maximum MiB of undelivered points for each retention policy, whose destinations share one buffer. The oldest
+        /// are dropped first.
+        pub buffer_max_mb: usize = 64,
+        /// How long to buffer points for an unreachable destination.
+        pub buffer_max_age: String = "10m".into(),
+        /// How long to wait for a destination's response.
+        pub timeout: String = "30s".into(),
+        /// PEM file with the CA certificates for `https` destinations. Empty = those that the system trusts.
+        pub ca_path: String = String::new(),
+    }
+}
+
+section! {
+    /// Line protocol over UDP. Senders are not notified of lost datagrams.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    pub struct Udp {
+        /// Listen for datagrams.
+        pub enabled: bool = false,
+        /// IP address and port to listen on. Port 0 picks a free port and logs it.
+        pub bind_address: String = "127.0.0.1:8089".into(),
+        /// Database to write to. It is created if it does not exist.
+        pub database: String = "udp".into(),
+        /// Retention policy to write to. Empty = the default policy.
+        pub retention_policy: String = String::new(),
+        /// Unit of timestamps: `n`, `u`, `ms`, `s`, `m` or `h`. Empty = `n`.
+        pub precision: String = String::new(),
+        /// Number of points to write in one batch.
+        pub batch_size: usize = 5000,
+        /// Maximum number of batches that may wait to be written. Further points are dropped and counted (`SHOW
+        /// STATS`).
+        pub batch_pending: usize = 10,
+        /// Maximum time that a point waits for its batch to fill.
+        pub batch_timeout: String = "1s".into(),
+        /// Size of the socket's receive buffer in bytes. 0 = the system's default.
+        pub read_buffer: usize = 0,
+    }
+}
+
+section! {
+    /// Limits and caches of queries.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    pub struct Query {
+        /// Maximum memory of a query in MiB. Queries that exceed it fail.
+        pub memory_max_mb: usize = 1024,
+        /// Size of the cache for parsed file footers in MiB. The least used are evicted first.
+        pub footer_cache_mb: usize = 256,
+        /// Size of the cache for numeric columns read from files in MiB. Values are stored compactly.
+        pub page_cache_mb: usize = 64,
+        /// Maximum number of `GROUP BY time` buckets in a statement. 0 = no limit.
+        pub max_select_buckets: usize = 0,
+        /// `auto`, or `direct` or `clickhouse` to force one of the two executors for every scan, for comparisons.
+        pub executor: String = "auto".into(),
+    }
+}
+
+section! {
+    /// The embedded ClickHouse engine.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    pub struct Chdb {
+        /// Number of connections to the engine, and so the maximum number of queries that it runs concurrently (1 to
+        /// 128).
+        pub pool_size: usize = 4,
+        /// Threads per query. 0 = one per core.
+        pub max_threads: usize = 0,
+        /// No effect: the engine spills to `storage.meta_dir`, which is cleaned up at the next start.
+        pub session_data_path: String = "./chdb_data".into(),
+    }
+}
+
+section! {
+    /// Limits on cardinality. Points that exceed them are rejected as a partial write.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    pub struct Cardinality {
+        /// Maximum number of measurements in a database. 0 = no limit.
+        pub max_measurements_per_database: usize = 0,
+        /// Maximum number of values of each tag in a measurement. 0 = no limit.
+        pub max_tag_values_per_measurement: usize = 100_000,
+        /// Maximum number of series in a database. 0 = no limit.
+        pub max_series_per_database: usize = 10_000_000,
+    }
+}
+
+section! {
+    /// Rate limiting. Requests that exceed the limit get 503.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    pub struct RateLimit {
+        /// Limit the rate of requests.
+        pub enabled: bool = false,
+        /// Maximum number of writes per second, and of other requests per second. Must be above 0 when enabled.
+        pub max_requests_per_second: u64 = 0,
+    }
+}
+
+section! {
+    /// A page for browsers to look at the data.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    pub struct Console {
+        /// Serve the page at `/console/`. It shows a user what queries with the same credentials return.
+        pub enabled: bool = true,
+    }
+}
+
+section! {
+    /// Authentication and authorization.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    pub struct Auth {
+        /// Require credentials. As long as there is no admin user, the first request may create one.
+        pub enabled: bool = false,
+        /// Shared secret for JSON web tokens (HS256, HS384 or HS512). Empty = tokens are rejected.
+        pub jwt_secret: String = String::new(),
+    }
+}

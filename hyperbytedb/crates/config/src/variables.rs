@@ -1,0 +1,132 @@
+//! InfluxDB's own variables, `INFLUXDB_HTTP_AUTH_ENABLED=true` for instance, as configuration: a
+//! container that is started as theirs was behaves as theirs did.
+
+use std::collections::BTreeMap;
+
+use toml::Table;
+
+use super::bootstrap::is_for_start;
+use super::convert::{key_of_variable, put};
+use super::influxdb::FILE_VARIABLE;
+
+const PREFIX: &str = "INFLUXDB_";
+/// A volume that is mounted there must keep our data as well.
+const DIRECTORIES: [(&str, &str); 3] = [
+    ("DATA_DIR", "storage.data_dir"),
+    ("DATA_WAL_DIR", "storage.wal_dir"),
+    ("META_DIR", "storage.meta_dir"),
+];
+
+/// InfluxDB's variables, sorted by their meaning.
+#[derive(Default)]
+pub struct Variables {
+    /// As InfluxDB's file would have them.
+    pub keys: Table,
+    /// Our key of each directory, and its path.
+    pub directories: Vec<(&'static str, String)>,
+    /// A note for each variable that stands for no key.
+    pub unknown: Vec<String>,
+}
+
+impl Variables {
+    pub fn parse(environment: &BTreeMap<String, String>) -> Self {
+        let mut parsed = Self::default();
+        for (variable, value) in environment {
+            let Some(name) = variable.strip_prefix(PREFIX) else {
+                continue;
+            };
+            // Kubernetes makes these for a service of that name.
+            let is_of_service = name.starts_with("SERVICE_") || name.starts_with("PORT");
+            if is_for_start(name) || is_of_service || variable == FILE_VARIABLE {
+                continue;
+            }
+            if let Some((_, ours)) = DIRECTORIES.iter().find(|(theirs, _)| *theirs == name) {
+                parsed.directories.push((ours, value.clone()));
+                continue;
+            }
+            // InfluxDB numbers its listeners, and there is one here.
+            let name = name
+                .strip_prefix("UDP_0_")
+                .map_or_else(|| name.to_string(), |key| format!("UDP_{key}"));
+            match key_of_variable(&name) {
+                Some(("", key)) => {
+                    parsed.keys.insert(key.to_string(), value.as_str().into());
+                }
+                Some((section, key)) => {
+                    put(
+                        &mut parsed.keys,
+                        &format!("{section}.{key}"),
+                        value.as_str(),
+                    );
+                }
+                None => {
+                    let note = format!("{variable}: InfluxDB has no such variable");
+                    parsed.unknown.push(note);
+                }
+            }
+        }
+        parsed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::influxdb::InfluxDbSettings;
+
+    #[test]
+    fn variables_turn_off_the_listener_and_the_subscriptions_of_a_file() {
+        let file = "[[udp]]\nenabled = true\n[subscriber]\nenabled = true"
+            .parse()
+            .unwrap();
+        let variables = ["INFLUXDB_UDP_0_ENABLED", "INFLUXDB_SUBSCRIBER_ENABLED"];
+        let variables = variables.map(|name| (name.to_string(), "false".to_string()));
+        let converted = InfluxDbSettings::new(&file, variables.into()).converted;
+        for section in ["udp", "subscriptions"] {
+            assert_eq!(
+                converted.ours[section]["enabled"],
+                false.into(),
+                "{section}"
+            );
+        }
+        assert_eq!(converted.unmatched, [""; 0]);
+    }
+
+    #[test]
+    fn variables_are_keys_of_the_file() {
+        let variables = [
+            ("INFLUXDB_HTTP_AUTH_ENABLED", "TRUE"),
+            ("INFLUXDB_HTTP_SHARED_SECRET", "12345678"),
+            ("INFLUXDB_HTTP_MAX_BODY_SIZE", "1m"),
+            ("INFLUXDB_HTTP_MAX_CONNECTION_LIMIT", "70"),
+            ("INFLUXDB_DATA_MAX_SERIES_PER_DATABASE", "0"),
+            ("INFLUXDB_COORDINATOR_QUERY_TIMEOUT", "10s"),
+            ("INFLUXDB_DATA_DIR", "/var/lib/influxdb/data"),
+            ("INFLUXDB_MONITOR_STORE_ENABLED", "false"),
+            ("INFLUXDB_ADMIN_USER", "root"),
+            ("INFLUXDB_PORT", "tcp://10.0.0.1:8086"),
+            ("INFLUXDB_HTTP_NO_SUCH_KEY", "1"),
+            ("PATH", "/bin"),
+        ];
+        let variables = variables.map(|(name, value)| (name.to_string(), value.to_string()));
+        let converted = InfluxDbSettings::new(&Table::new(), variables.into()).converted;
+        let wanted = r#"
+            [auth]
+            enabled = true
+            jwt_secret = "12345678"
+            [cardinality]
+            max_series_per_database = 0
+            [server]
+            max_body_size_bytes = 1048576
+            max_connections = 70
+            query_timeout_secs = 10
+            [storage]
+            data_dir = "/var/lib/influxdb/data"
+        "#;
+        assert_eq!(converted.ours, wanted.parse::<Table>().unwrap());
+        let [unknown] = converted.unmatched.as_slice() else {
+            panic!("{:?}", converted.unmatched);
+        };
+        assert!(unknown.starts_with("INFLUXDB_HTTP_NO_SUCH_KEY"));
+    }
+}

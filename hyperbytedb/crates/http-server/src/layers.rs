@@ -1,0 +1,98 @@
+//! The tower layers that every request passes before it is answered. Each layer is generic over its inner service;
+//! `app` defines their order. A limit that refuses a request fails with an error type of its own, and a single table in
+//! `http` maps these errors to responses.
+
+mod authenticate;
+mod authorize;
+mod drain;
+mod finish;
+mod head;
+mod held;
+mod identify;
+mod in_flight;
+mod loop_guard;
+mod metrics;
+pub mod names;
+mod origin;
+mod rate_limit;
+mod receive;
+mod shed;
+mod timeout;
+mod trace;
+
+use std::sync::Arc;
+
+use hyper::HeaderMap;
+
+pub use authenticate::{Authenticate, AuthenticateLayer, Gate};
+pub use authorize::{Authorize, AuthorizeLayer, Guarded};
+pub use drain::{Busy, Drain, DrainLayer, Unread};
+pub use finish::{Finish, Finished};
+pub use head::{HeadError, LongQuery, query_of};
+pub use held::{Held, Keep};
+pub use identify::{Identify, IdentifyLayer, VERSION};
+pub use in_flight::{InFlight, InFlightLayer, InFlightService, RunningRequest};
+pub use loop_guard::{
+    CLUSTER_SECRET, Forged, LoopGuard, LoopGuardLayer, Peers, REPLICATED, Replicated, same_secret,
+};
+pub use metrics::{Metrics, MetricsLayer};
+pub use origin::{
+    CheckOrigin, CheckOriginLayer, OriginError, OriginGuard, OriginPolicy, UnknownPage,
+};
+pub use rate_limit::{RateLimit, RateLimitLayer, RateLimited};
+pub use receive::{BodyMemory, HeldMemory, Receive, ReceiveError, ReceiveLayer, ReceiveLimits};
+pub use shed::{Overloaded, Shed, ShedLayer, ShedLimits};
+pub use timeout::{OutcomeUnknown, Timeout, TimeoutLayer};
+pub use trace::{Trace, TraceLayer};
+
+/// The id of a request, set by [`IdentifyLayer`].
+#[derive(Debug, Clone)]
+pub struct RequestId(pub Arc<str>);
+
+/// The client certificate (DER) of a connection. The server sets it after verifying that a CA in
+/// `server.tls_client_ca_path` signed the certificate.
+#[derive(Debug, Clone)]
+pub struct PeerCertificate(pub Arc<[u8]>);
+
+/// The class of a request, which decides the limits that apply to it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Class {
+    /// Health checks. They are never refused, since a monitor must get an answer even from an overloaded node.
+    Probe,
+    /// Writes. They have limits of their own, so that queries cannot block them.
+    Write,
+    /// Replication from other nodes. Limits for clients do not apply: each node has only one such request in flight,
+    /// and retries it until it is accepted.
+    Peer,
+    /// Everything else.
+    Other,
+}
+
+/// Classifies a request by its path and headers.
+pub type Classify = fn(&str, &HeaderMap) -> Class;
+
+/// One value for each class that has limits.
+#[derive(Debug, Clone)]
+pub struct PerClass<T> {
+    write: T,
+    other: T,
+}
+
+impl<T> PerClass<T> {
+    /// Creates the value of each class.
+    pub fn new(mut make: impl FnMut() -> T) -> Self {
+        Self {
+            write: make(),
+            other: make(),
+        }
+    }
+
+    /// The value of a class; `None` for [`Class::Probe`] and [`Class::Peer`].
+    pub fn of(&self, class: Class) -> Option<&T> {
+        match class {
+            Class::Probe | Class::Peer => None,
+            Class::Write => Some(&self.write),
+            Class::Other => Some(&self.other),
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! Describes the selected part of InfluxDB's schema for the node.
+
+use std::collections::BTreeSet;
+
+use influxdb_files::{Database, RetentionPolicy, User};
+use migration_protocol::{SourceDatabase, SourceUser, Status, SyncRequest};
+use storage::{PolicyChange, Privilege, Subscription};
+
+use super::selection::Selection;
+use super::source::Source;
+use super::{PROBE_DATABASE, Part, SUBSCRIPTION, Task, later};
+
+/// The request that makes the node's schema follow the source.
+pub fn sync_request(
+    task: &Task,
+    selection: &Selection,
+    source: &Source,
+    status: &Status,
+) -> SyncRequest {
+    let schema = source.schema();
+    let databases = schema.databases.iter().filter_map(|database| {
+        let mut described =
+            describe_database(database, selection.target(&database.name)?, selection);
+        let queries = database
+            .continuous_queries
+            .iter()
+            .filter(|_| task.wants(Part::Cqs));
+        described.queries = Some(
+            queries
+                .map(|query| later::create_query(query, selection))
+                .collect(),
+        );
+        Some(described)
+    });
+    let names: BTreeSet<&str> = schema
+        .databases
+        .iter()
+        .map(|database| database.name.as_str())
+        .collect();
+    let removed = status.databases.iter().filter(|(name, database)| {
+        let source_name = database.source_name.as_deref().filter(|_| status.is_open());
+        source_name.is_some_and(|source_name| {
+            source_name == PROBE_DATABASE
+                || !names.contains(source_name)
+                    && selection.target(source_name) == Some(name.as_str())
+        })
+    });
+    SyncRequest {
+        source_marks: source.marks(),
+        as_of_ns: source.as_of_ns(),
+        is_run: true,
+        is_partial: selection.policy.is_some() || selection.has_time_range(),
+        is_from_directory: source.is_directory(),
+        is_forced: false,
+        databases: databases.collect(),
+        removed_databases: removed.map(|(name, _)| name.clone()).collect(),
+        policy: selection.policy.clone(),
+        includes_subscriptions: task.wants(Part::Subscriptions),
+        users: task
+            .wants(Part::Users)
+            .then(|| schema.users.iter().map(describe_user).collect()),
+    }
+}
+
+fn describe_database(database: &Database, name: &str, selection: &Selection) -> SourceDatabase {
+    let policies = database
+        .policies
+        .iter()
+        .filter(|policy| selection.wants_policy(&policy.name));
+    let subscriptions = policies.clone().flat_map(|policy| {
+        let subscriptions = policy.subscriptions.iter();
+        let subscriptions = subscriptions.filter(|subscription| subscription.name != SUBSCRIPTION);
+        subscriptions.map(|subscription| Subscription {
+            name: subscription.name.clone(),
+            policy: policy.name.clone(),
+            mode: subscription.mode.clone(),
+            destinations: subscription.destinations.clone(),
+        })
+    });
+    SourceDatabase {
+        name: name.to_string(),
+        source_name: database.name.clone(),
+        default_policy: database.default_policy.clone(),
+        policies: policies
+            .map(|policy| (policy.name.clone(), options(policy)))
+            .collect(),
+        subscriptions: subscriptions.collect(),
+        queries: None,
+    }
+}
+
+fn options(policy: &RetentionPolicy) -> PolicyChange {
+    PolicyChange {
+        duration_ns: Some(policy.duration),
+        replication: Some(u64::from(policy.replication.max(1))),
+        shard_duration_ns: Some(policy.shard_duration).filter(|duration| *duration > 0),
+        future_limit_ns: policy.future_write_limit,
+        past_limit_ns: policy.past_write_limit,
+        ..PolicyChange::default()
+    }
+}
+
+fn describe_user(user: &User) -> SourceUser {
+    let privileges = user.privileges.iter().map(|(database, privilege)| {
+        let privilege = match privilege {
+            influxdb_files::Privilege::None => Privilege::None,
+            influxdb_files::Privilege::Read => Privilege::Read,
+            influxdb_files::Privilege::Write => Privilege::Write,
+            influxdb_files::Privilege::All => Privilege::All,
+        };
+        (database.clone(), privilege)
+    });
+    SourceUser {
+        name: user.name.clone(),
+        hash: Some(user.hash.clone()).filter(|hash| !hash.is_empty()),
+        is_admin: user.is_admin,
+        privileges: privileges.collect(),
+    }
+}

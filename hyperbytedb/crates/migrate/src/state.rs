@@ -1,0 +1,214 @@
+//! The state file: the report of the last run as lines of JSON, for `migrate status`. No decision depends on it.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write};
+use std::path::Path;
+
+use client::output::Failed;
+use migration_protocol::Digest;
+use serde::{Deserialize, Serialize};
+use storage::migration::Outcome;
+
+use super::losses::Losses;
+
+/// A line of the file.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Step {
+    Begun(Endpoints),
+    Noted(String),
+    /// Something that could not be migrated.
+    Failed(String),
+    /// The statements that `finish` executes.
+    Postponed(Vec<String>),
+    #[serde(rename = "brought")]
+    Copied(CopiedShard),
+    #[serde(rename = "proved")]
+    Verified(PolicyReport),
+    /// Nanoseconds since 1970.
+    Finished(i64),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Endpoints {
+    pub from: String,
+    pub to: String,
+    /// The selected times, in nanoseconds since 1970.
+    pub start: Option<i64>,
+    pub end: Option<i64>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct CopiedShard {
+    /// The name in InfluxDB.
+    pub database: String,
+    pub policy: String,
+    pub shard: u64,
+    pub bytes: u64,
+    /// Nanoseconds since 1970, like the times of the range.
+    pub at: i64,
+    pub seconds: f64,
+    pub first: i64,
+    pub last: i64,
+    #[serde(flatten)]
+    pub digest: Digest,
+    #[serde(default)]
+    pub lost: Losses,
+}
+
+/// The result of verifying a retention policy.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PolicyReport {
+    /// The name in InfluxDB.
+    pub database: String,
+    pub policy: String,
+    pub shards: usize,
+    /// The shards that an earlier run has verified, and that were not read again.
+    pub unchanged_shards: usize,
+    pub values: u64,
+    pub bytes: u64,
+    /// Whether a part of the source could not be read or stored.
+    pub is_incomplete: bool,
+    /// The number of values that differ.
+    pub totals: BTreeMap<Outcome, u64>,
+    /// Some of them.
+    pub differences: Vec<Difference>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Difference {
+    pub shard: u64,
+    /// A measurement, or a field of a series.
+    pub what: String,
+    /// `None` in files of earlier versions.
+    pub outcome: Option<Outcome>,
+    /// The differing values that InfluxDB and the node have.
+    pub values_there: u64,
+    pub values_here: u64,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub struct Report {
+    pub begun: Option<Endpoints>,
+    pub notes: Vec<String>,
+    pub problems: Vec<String>,
+    pub postponed: Vec<String>,
+    #[serde(rename = "brought")]
+    pub shards: Vec<CopiedShard>,
+    #[serde(rename = "proofs")]
+    pub policies: Vec<PolicyReport>,
+    pub finished: Option<i64>,
+}
+
+impl Report {
+    /// Reads a state file. A killed run may have left a torn line in it.
+    ///
+    /// # Errors
+    /// When it cannot be read, or is another kind of file.
+    pub fn read(path: &Path) -> Result<Self, Failed> {
+        let text = fs::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
+        let start = br#"{"begun":"#;
+        if !text.starts_with(start) && !start.starts_with(&text) {
+            let path = path.display();
+            return Err(format!(
+                "{path} is not the state of a migration: name another file with --state"
+            )
+            .into());
+        }
+        let mut report = Self::default();
+        let steps = text
+            .split(|byte| *byte == b'\n')
+            .filter_map(|line| serde_json::from_slice(line).ok());
+        steps.for_each(|step| report.add(step));
+        Ok(report)
+    }
+
+    pub fn add(&mut self, step: Step) {
+        match step {
+            Step::Begun(endpoints) => self.begun = Some(endpoints),
+            Step::Noted(note) => self.notes.push(note),
+            Step::Failed(problem) => self.problems.push(problem),
+            Step::Postponed(statements) => self.postponed = statements,
+            Step::Copied(shard) => self.shards.push(shard),
+            Step::Verified(new) => {
+                // Earlier versions appended the results of each run.
+                self.policies
+                    .retain(|old| (&old.database, &old.policy) != (&new.database, &new.policy));
+                self.policies.push(new);
+            }
+            Step::Finished(at) => self.finished = Some(at),
+        }
+    }
+}
+
+pub struct State {
+    file: File,
+    pub report: Report,
+}
+
+impl State {
+    /// Starts the report of a run, in place of the last one.
+    ///
+    /// # Errors
+    /// When the file cannot be written, or is another kind of file.
+    pub fn begin(path: &Path, endpoints: Endpoints) -> Result<Self, Failed> {
+        if path.exists() {
+            Report::read(path)?;
+        }
+        let file = File::create(path).map_err(|error| format!("{}: {error}", path.display()))?;
+        let mut state = Self {
+            file,
+            report: Report::default(),
+        };
+        state.add(Step::Begun(endpoints))?;
+        Ok(state)
+    }
+
+    /// Opens an existing file to add to it.
+    ///
+    /// # Errors
+    /// As [`State::begin`].
+    pub fn resume(path: &Path) -> Result<Self, Failed> {
+        let report = Report::read(path)?;
+        let mut file = OpenOptions::new().append(true).open(path)?;
+        // This ends a torn line.
+        file.write_all(b"\n")?;
+        Ok(Self { file, report })
+    }
+
+    pub fn add(&mut self, step: Step) -> io::Result<()> {
+        let mut line = serde_json::to_vec(&step)?;
+        line.push(b'\n');
+        self.file.write_all(&line)?;
+        self.report.add(step);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn torn_line_is_skipped_and_foreign_file_is_kept() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("state");
+        fs::write(
+            &path,
+            "{\"begun\":{\"from\":\"a\",\"to\":\"b\"}}\n{\"noted\":\"one\"}\n{\"noted\":\"tw",
+        )
+        .unwrap();
+        State::resume(&path)
+            .unwrap()
+            .add(Step::Noted("three".to_string()))
+            .unwrap();
+        let report = Report::read(&path).unwrap();
+        assert_eq!(report.notes, ["one", "three"]);
+
+        fs::write(&path, "precious").unwrap();
+        assert!(State::begin(&path, report.begun.unwrap()).is_err());
+        assert_eq!(fs::read_to_string(&path).unwrap(), "precious");
+    }
+}

@@ -1,0 +1,559 @@
+//! Every metric: name, kind, labels and meaning.
+
+use std::fmt::Write;
+
+use http_server::layers::names as layers;
+use http_server::server;
+use storage::metrics as engine;
+
+use super::scrape::gauge;
+use super::{WRITE_BYTES, WRITE_SECONDS};
+use crate::statement_summary::metrics as summary;
+
+/// The type of a metric. A histogram has the upper bounds of its buckets.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum Kind {
+    Counter,
+    Gauge,
+    Histogram(&'static [f64]),
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct Metric {
+    pub name: &'static str,
+    pub kind: Kind,
+    pub labels: &'static [&'static str],
+    pub help: &'static str,
+}
+
+/// Seconds of requests and statements.
+const SECONDS: &[f64] = &[
+    0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0,
+];
+/// Seconds of an fsync.
+const SYNC_SECONDS: &[f64] = &[
+    0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0,
+];
+/// Seconds of background work.
+const LONG_SECONDS: &[f64] = &[
+    0.01, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 300.0,
+];
+const BYTES: &[f64] = &[
+    100.0, 1e3, 1e4, 5e4, 1e5, 2.5e5, 5e5, 1e6, 2.5e6, 5e6, 1e7, 2.5e7,
+];
+const ENTRIES: &[f64] = &[1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0];
+
+const fn counter(name: &'static str, help: &'static str) -> Metric {
+    metric(name, Kind::Counter, &[], help)
+}
+
+const fn level(name: &'static str, help: &'static str) -> Metric {
+    metric(name, Kind::Gauge, &[], help)
+}
+
+const fn metric(
+    name: &'static str,
+    kind: Kind,
+    labels: &'static [&'static str],
+    help: &'static str,
+) -> Metric {
+    Metric {
+        name,
+        kind,
+        labels,
+        help,
+    }
+}
+
+/// All metrics, in the order of the documentation.
+pub const TABLE: &[Metric] = &[
+    metric(
+        gauge::INFO,
+        Kind::Gauge,
+        &["version", "node_id"],
+        "Always 1. The labels contain the version and the node ID.",
+    ),
+    level(gauge::UPTIME, "Seconds since the process started."),
+    level(gauge::RESIDENT, "Resident memory of the process in bytes."),
+    level(
+        gauge::HEALTHY,
+        "1 if the node can store and answer, 0 if a flush has failed and none has succeeded since.",
+    ),
+    metric(
+        gauge::DISK_FREE,
+        Kind::Gauge,
+        &["disk"],
+        "Free bytes on the disks of storage.data_dir, storage.wal_dir and storage.meta_dir. disk: data, wal, meta.",
+    ),
+    level(
+        gauge::DISK_FREE_MIN,
+        "Minimum free bytes on these disks (storage.disk_min_free_mb). Below it, writes are rejected.",
+    ),
+    level(
+        server::CERTIFICATE_EXPIRES,
+        "Expiry time of the certificate in server.tls_cert_path as a Unix timestamp in seconds. 0 without TLS.",
+    ),
+    level(
+        server::BACKUP_TAKEN,
+        "Time of the last backup that was copied completely since the process started, as a Unix timestamp in \
+         seconds. 0 if there is none.",
+    ),
+    metric(
+        layers::HTTP_REQUESTS,
+        Kind::Counter,
+        &["route", "method", "status"],
+        "HTTP requests answered. route: one of the existing paths, or other. status: 2xx, 4xx, 5xx and so on.",
+    ),
+    metric(
+        layers::HTTP_SECONDS,
+        Kind::Histogram(SECONDS),
+        &["route"],
+        "Seconds from a request to the head of its response. A large result may still be in transit then.",
+    ),
+    level(layers::HTTP_IN_FLIGHT, "HTTP requests in progress."),
+    level(
+        layers::HTTP_RUNNING_MAX,
+        "Maximum number of concurrent writes, and of concurrent other requests.",
+    ),
+    level(
+        layers::HTTP_WAITING,
+        "Requests waiting in the queue for others to finish.",
+    ),
+    metric(
+        layers::HTTP_REFUSED,
+        Kind::Counter,
+        &["reason"],
+        "Requests rejected by a limit or a check before they had any effect. reason: credentials, privileges, origin, \
+         rate_limit, overloaded, body_too_large, body_too_slow, body_memory, body_broken, head, head_too_slow. The \
+         reason timeout is an exception: the outcome of these requests is unknown.",
+    ),
+    level(layers::BODY_BYTES, "Bytes of request bodies in memory."),
+    level(
+        layers::BODY_BYTES_MAX,
+        "Maximum bytes of request bodies in memory.",
+    ),
+    level(server::CONNECTIONS, "Open connections."),
+    level(
+        server::CONNECTIONS_MAX,
+        "Maximum number of open connections.",
+    ),
+    counter(
+        gauge::WRITE_REQUESTS,
+        "Requests to /write and /api/v2/write.",
+    ),
+    counter(gauge::WRITE_ERRORS, "Writes that failed completely."),
+    counter(gauge::POINTS, "Points stored."),
+    counter(
+        gauge::POINTS_DROPPED,
+        "Points rejected because they are older than their retention policy allows, conflict with the type of a \
+         field, or exceed a limit.",
+    ),
+    counter(
+        engine::WRITES_REFUSED,
+        "Writes that got 503 because points in memory could not be flushed to files fast enough.",
+    ),
+    metric(
+        WRITE_BYTES,
+        Kind::Histogram(BYTES),
+        &[],
+        "Size of the line protocol of a write in bytes, uncompressed.",
+    ),
+    metric(
+        WRITE_SECONDS,
+        Kind::Histogram(SECONDS),
+        &[],
+        "Duration of a write in seconds: decoding, waiting for the WAL, and making the points visible.",
+    ),
+    counter(gauge::PROMETHEUS_WRITES, "Requests to /api/v1/prom/write."),
+    counter(gauge::PROMETHEUS_READS, "Requests to /api/v1/prom/read."),
+    counter(
+        engine::WAL_APPENDS,
+        "Entries appended to the WAL, one per write.",
+    ),
+    counter(engine::WAL_BYTES, "Bytes appended to the WAL."),
+    counter(
+        engine::WAL_ERRORS,
+        "Failed group commits. None of their writes were stored.",
+    ),
+    metric(
+        engine::WAL_COMMIT_SECONDS,
+        Kind::Histogram(SYNC_SECONDS),
+        &[],
+        "Duration of a group commit in seconds: the append and, with wal.sync = \"always\", the fsync.",
+    ),
+    metric(
+        engine::WAL_COMMIT_ENTRIES,
+        Kind::Histogram(ENTRIES),
+        &[],
+        "Writes per group commit.",
+    ),
+    level(
+        gauge::WAL_LAST,
+        "Sequence number of the last WAL entry. Its points are visible to queries.",
+    ),
+    level(
+        gauge::WAL_FLUSHED,
+        "Sequence number of the last WAL entry whose points are all in files.",
+    ),
+    level(
+        gauge::WAL_BACKLOG,
+        "WAL entries that a restart would replay.",
+    ),
+    level(gauge::COMMITS_WAITING, "Writes waiting for the WAL."),
+    level(
+        gauge::COMMITS_WAITING_MAX,
+        "Maximum number of writes that can wait for the WAL.",
+    ),
+    level(
+        gauge::MEMTABLE,
+        "Bytes of points in memory that are not in a file yet.",
+    ),
+    level(
+        gauge::MEMTABLE_MAX,
+        "Bytes of points in memory at which writes wait and then get 503 (storage.cache_max_memory_mb).",
+    ),
+    counter(engine::FLUSH_RUNS, "Flushes from memory to files."),
+    counter(
+        engine::FLUSH_ERRORS,
+        "Failed flushes. They are retried, and no data is lost.",
+    ),
+    metric(
+        engine::FLUSH_SECONDS,
+        Kind::Histogram(LONG_SECONDS),
+        &[],
+        "Duration of a flush in seconds.",
+    ),
+    counter(
+        engine::FLUSH_POINTS,
+        "Points flushed to files, after merging those with the same series and time.",
+    ),
+    level(gauge::FLUSHING, "1 while a flush is running."),
+    counter(
+        engine::VERSIONS_BEYOND_CLOCK,
+        "Writes from other nodes whose clock is too far ahead of the cluster time.",
+    ),
+    counter(engine::FILES_WRITTEN, "Parquet files written."),
+    counter(
+        engine::FILE_BYTES_WRITTEN,
+        "Bytes of Parquet files written.",
+    ),
+    metric(
+        engine::COMPACTION_RUNS,
+        Kind::Counter,
+        &["kind"],
+        "Compactions. kind: `tier` while a day receives writes, `settle` for a day at rest, `absorb` for late \
+         points, `widen` for small days, `split` for large files, `clean` for deleted points.",
+    ),
+    counter(
+        engine::COMPACTION_ERRORS,
+        "Failed compactions. They are retried, and the files stay unchanged.",
+    ),
+    metric(
+        engine::COMPACTION_SECONDS,
+        Kind::Histogram(LONG_SECONDS),
+        &[],
+        "Duration of a compaction in seconds.",
+    ),
+    counter(engine::COMPACTION_ROWS, "Rows written by compactions."),
+    counter(
+        engine::COMPACTION_BYTES_READ,
+        "Bytes of the files that compactions merged.",
+    ),
+    counter(
+        engine::COMPACTION_BYTES_WRITTEN,
+        "Bytes of the files that compactions wrote.",
+    ),
+    counter(engine::COMPACTION_FILES, "Files merged by compactions."),
+    level(
+        engine::COMPACTION_DEBT,
+        "Files in excess of one per day, or per wider time range, that has files.",
+    ),
+    level(gauge::MERGING, "Compactions in progress."),
+    level(
+        gauge::FILES_DAMAGED,
+        "Files that compactions could not read and skip for an hour. The log names them.",
+    ),
+    level(
+        gauge::LOG_ENTRIES_LOST,
+        "Entries of a damaged WAL that could not be read at the last start.",
+    ),
+    level(
+        gauge::FILES_ORPHANED,
+        "Data files that are not in the catalog. They are kept for three days as `*.orphan`.",
+    ),
+    counter(
+        engine::FILES_PUT_ASIDE,
+        "Damaged files that were quarantined. Their data is fetched from other nodes.",
+    ),
+    counter(
+        engine::SCRUB_BYTES,
+        "Bytes of files checked against their checksums. Each file is checked once a week.",
+    ),
+    counter(
+        engine::FILES_DAMAGED,
+        "Damaged or missing files found by a start, a query, a compaction or the weekly check.",
+    ),
+    counter(
+        engine::RETENTION_FILES,
+        "Files removed because all their points had expired.",
+    ),
+    counter(
+        engine::RETENTION_BYTES,
+        "Bytes of files removed because all their points had expired.",
+    ),
+    level(
+        gauge::CLOCK_DOUBTED,
+        "1 while the wall clock is so far ahead of the expected time that expired points are not removed from the \
+         disk.",
+    ),
+    counter(
+        mirror::BYTES_SENT,
+        "Bytes of files uploaded to the bucket (storage.backend = \"s3\").",
+    ),
+    counter(
+        mirror::BYTES_READ,
+        "Bytes read from the bucket, for files that are no longer on the local disk.",
+    ),
+    counter(
+        mirror::FAILURES,
+        "Failed attempts to update the bucket. They are retried until they succeed.",
+    ),
+    level(
+        mirror::FILES_WAITING,
+        "Files waiting to be uploaded to the bucket.",
+    ),
+    level(
+        mirror::BYTES_WAITING,
+        "Bytes of files waiting to be uploaded to the bucket.",
+    ),
+    level(gauge::FILES, "Parquet files that contain points."),
+    level(
+        gauge::FILE_BYTES,
+        "Bytes of Parquet files that contain points.",
+    ),
+    level(gauge::DATABASES, "Databases."),
+    level(
+        gauge::MEASUREMENTS,
+        "Measurements, counted once for each retention policy that contains points of them.",
+    ),
+    level(
+        gauge::SERIES,
+        "Series, counted once for each retention policy that contains points of them.",
+    ),
+    level(
+        gauge::SERIES_OF_ONE,
+        "Series in the database that has the most.",
+    ),
+    level(
+        gauge::SERIES_MAX,
+        "Maximum number of series in a database (cardinality.max_series_per_database). 0 = no limit.",
+    ),
+    level(
+        gauge::TOMBSTONES,
+        "Deletes that queries still have to apply.",
+    ),
+    level(
+        gauge::TOMBSTONE_FILES,
+        "Files that may contain deleted points. Compactions remove these points.",
+    ),
+    level(
+        gauge::TOMBSTONE_BYTES,
+        "Bytes of files that may contain deleted points.",
+    ),
+    level(gauge::FOOTERS, "File footers in the cache."),
+    level(
+        gauge::FOOTER_BYTES_MAX,
+        "Maximum size of the footer cache in bytes (query.footer_cache_mb).",
+    ),
+    level(
+        gauge::FOOTER_BYTES,
+        "Approximate size of the footer cache in bytes.",
+    ),
+    level(
+        gauge::PAGE_BYTES_MAX,
+        "Maximum size of the page cache in bytes (query.page_cache_mb).",
+    ),
+    level(gauge::PAGE_BYTES, "Size of the page cache in bytes."),
+    counter(
+        gauge::PAGE_HITS,
+        "Pages that queries found in the page cache.",
+    ),
+    counter(
+        gauge::PAGE_MISSES,
+        "Pages that queries had to read from files.",
+    ),
+    counter(gauge::QUERY_REQUESTS, "Requests to /query."),
+    metric(
+        summary::QUERIES,
+        Kind::Counter,
+        &["statement"],
+        "Statements executed. statement: the kind of statement, such as select or show_tag_values.",
+    ),
+    metric(
+        summary::QUERY_ERRORS,
+        Kind::Counter,
+        &["statement"],
+        "Statements that failed. statement: the kind of statement, or invalid if it could not be parsed.",
+    ),
+    metric(
+        summary::QUERY_SECONDS,
+        Kind::Histogram(SECONDS),
+        &["statement"],
+        "Duration of a statement in seconds, until its last row is encoded.",
+    ),
+    counter(summary::QUERY_ROWS, "Rows returned by statements."),
+    counter(
+        summary::QUERY_BYTES,
+        "Bytes read by statements: of decoded columns, or of the files that the embedded engine reads.",
+    ),
+    level(gauge::QUERIES_RUNNING, "Query requests in progress."),
+    level(
+        gauge::QUERIES_MAX,
+        "Maximum number of concurrent query requests (server.max_concurrent_queries).",
+    ),
+    level(gauge::QUERIES_WAITING, "Query requests waiting to execute."),
+    level(
+        gauge::CHDB_SIZE,
+        "Connections to the embedded engine (chdb.pool_size).",
+    ),
+    level(
+        gauge::CHDB_BUSY,
+        "Connections to the embedded engine that are executing a scan.",
+    ),
+    level(
+        gauge::CHDB_WAITING,
+        "Scans waiting for a connection to the embedded engine.",
+    ),
+    metric(
+        query::metrics::SCAN_SECONDS,
+        Kind::Histogram(SECONDS),
+        &[],
+        "Duration of a scan in the embedded engine in seconds, including the wait for a connection and reading the \
+         result.",
+    ),
+    level(gauge::STATEMENTS, "Entries in the statement summary."),
+    level(
+        gauge::STATEMENTS_MAX,
+        "Maximum number of entries in the statement summary (statement_summary.max_entries).",
+    ),
+    counter(gauge::CQ_RUNS, "Runs of continuous queries."),
+    counter(gauge::CQ_ERRORS, "Failed runs of continuous queries."),
+    counter(
+        gauge::CQ_SKIPPED,
+        "Intervals that continuous queries skipped, because they are older than continuous_queries.catch_up_max or \
+         their points are gone.",
+    ),
+    level(gauge::CQ_RUNNING, "Continuous queries in progress."),
+    level(
+        gauge::CQ_LAG,
+        "Seconds since the end of the oldest interval that a continuous query has not computed yet. 0 on a node that \
+         runs none.",
+    ),
+    counter(
+        gauge::SUBSCRIPTION_POINTS,
+        "Points delivered to subscription destinations.",
+    ),
+    counter(
+        gauge::SUBSCRIPTION_LOST,
+        "Points not delivered to a subscription destination, because it rejected them or was unreachable for too \
+         long.",
+    ),
+    counter(
+        gauge::SUBSCRIPTION_FAILURES,
+        "Failed requests to subscription destinations.",
+    ),
+    counter(gauge::UDP_BYTES, "Bytes received over UDP."),
+    counter(gauge::UDP_POINTS, "Points received over UDP."),
+    counter(
+        gauge::UDP_DROPPED,
+        "Points received over UDP that were not stored.",
+    ),
+    level(
+        gauge::UDP_WAITING,
+        "Batches received over UDP that are waiting to be written (at most udp.batch_pending).",
+    ),
+];
+
+/// The database's part of `docs/metrics.md`.
+#[must_use]
+pub fn document() -> String {
+    let mut text = String::from(
+        "# Metrics\n\n\
+         `GET /metrics` returns metrics in the Prometheus text format (`[metrics]`: `enabled`, `require_auth`):\n\n\
+         \x20   scrape_configs:\n\
+         \x20     - job_name: hyperbytedb\n\
+         \x20       static_configs: [{targets: ['127.0.0.1:8086']}]\n\n\
+         Labels have few values, and these do not depend on what clients send: they never contain the name of a\n\
+         database or measurement, or the text of a query. Gauges show the state at the time of the scrape. A gauge\n\
+         whose value is locked at that time keeps its last value.\n\n\
+         This page is generated from `hyperbytedb/crates/services/src/monitor/metrics/table.rs`. A test compares it with\n\
+         that table and with the response of a node.\n\n\
+         | Name | Type | Labels | Description |\n|---|---|---|---|\n",
+    );
+    for metric in TABLE {
+        let kind = match metric.kind {
+            Kind::Counter => "counter",
+            Kind::Gauge => "gauge",
+            Kind::Histogram(_) => "histogram",
+        };
+        let labels: Vec<String> = metric
+            .labels
+            .iter()
+            .map(|name| format!("`{name}`"))
+            .collect();
+        // Writing to a string cannot fail.
+        let _written = writeln!(
+            text,
+            "| `{}` | {kind} | {} | {} |",
+            metric.name,
+            labels.join(", "),
+            metric.help
+        );
+    }
+    text.push_str("\n## Buckets\n\n");
+    for metric in TABLE {
+        if let Kind::Histogram(buckets) = metric.kind {
+            let bounds: Vec<String> = buckets.iter().map(ToString::to_string).collect();
+            let _written = writeln!(text, "- `{}`: {}", metric.name, bounds.join(", "));
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn names_follow_the_rules_of_prometheus() {
+        let names: BTreeSet<&str> = TABLE.iter().map(|metric| metric.name).collect();
+        assert_eq!(names.len(), TABLE.len(), "a name stands there twice");
+        for metric in TABLE {
+            let name = metric.name;
+            assert!(name.starts_with("hyperbytedb_"), "{name}");
+            let total = name.ends_with("_total");
+            assert_eq!(total, metric.kind == Kind::Counter, "{name}");
+            assert!(metric.help.ends_with('.'), "{name}");
+            if let Kind::Histogram(buckets) = metric.kind {
+                assert!(buckets.is_sorted() && buckets.len() < 20, "{name}");
+                assert!(name.ends_with("_seconds") || !name.contains("duration"));
+            }
+        }
+    }
+
+    /// `HYPERBYTEDB_WRITE_DOCS=1 cargo test --release --workspace` regenerates the file.
+    #[test]
+    fn the_documentation_is_that_of_the_table() {
+        let place = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/metrics.md");
+        let held = std::fs::read_to_string(place).unwrap();
+        // The replicator generates its own part.
+        let (own, other) = held.split_once("\n## Replicator\n").unwrap();
+        if std::env::var_os("HYPERBYTEDB_WRITE_DOCS").is_some() {
+            let text = format!("{}\n## Replicator\n{other}", document());
+            return std::fs::write(place, text).unwrap();
+        }
+        assert_eq!(own, document());
+    }
+}

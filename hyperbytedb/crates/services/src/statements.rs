@@ -1,0 +1,25 @@
+//! InfluxQL requests: admission, dispatch of each statement to its executor, and delivery of the encoded result to
+//! clients that may read slowly. The crate `query` reads the points and encodes the results.
+
+mod admission;
+pub mod backfills;
+mod continuous_queries;
+mod error;
+mod into;
+mod measurements;
+mod names;
+mod query_thread;
+mod renames;
+mod request;
+mod running;
+mod schema;
+mod service;
+pub mod shards;
+mod stream;
+mod subscriptions;
+mod users;
+
+pub use error::StatementError;
+pub use query_thread::spawn as spawn_query;
+pub use service::{QueryLimits, QueryParts, QueryRequest, QueryService};
+pub use stream::Chunk;

@@ -1,0 +1,172 @@
+//! `CREATE`, `DROP` and `SHOW CONTINUOUS QUERIES`; the crate `continuous-queries` runs them.
+
+use auth::{Identity, may_see};
+use influxql::ast::{CreateContinuousQuery, Statement};
+use influxql::parse_query;
+use query::error::QueryError;
+use query::output::SeriesChunk;
+use query::output::table::{TableBuilder, text};
+use replication::Changes;
+use storage::{BackfillStep, Change, ContinuousQuery, Database, Engine, Schema, Version};
+
+use super::backfills;
+use super::names::{check_policies, check_target, complete_names};
+
+/// The maximum number of continuous queries in all databases together: as many as the nodes of a cluster can tell each
+/// other about.
+const QUERIES_MAX: usize = proto::limits::LAST_RUNS_MAX;
+
+/// Stores a continuous query with fully qualified names, and starts its backfill if it has that clause. It runs with the
+/// privileges of its owner.
+///
+/// # Errors
+/// When a database or policy in it does not exist, the name is taken by another query, there are too many queries,
+/// or the times of the backfill are invalid.
+pub fn create(
+    create: &CreateContinuousQuery,
+    identity: &Identity,
+    now: i64,
+    changes: &Changes,
+) -> Result<(), QueryError> {
+    let backfill = match &create.backfill {
+        Some(clause) => Some(backfills::range(create, clause.condition.as_ref(), now)?),
+        None => None,
+    };
+    let database = create.database.clone();
+    let create = changes.look(|schema| {
+        check_count(schema, &database, &create.name)?;
+        check_owner_exists(schema, &database, &create.name, identity)?;
+        let mut create = create.clone();
+        complete_names(&mut create.select, &database, None, schema)?;
+        check_policies(&mut create.select, schema)?;
+        check_target(&mut create.select, schema, now)?;
+        // Not part of the query: who creates it anew from its text does not compute the past again.
+        create.backfill = None;
+        Ok(create)
+    })?;
+    let name = create.name.clone();
+    let text = Statement::CreateContinuousQuery(create).to_string();
+    let owner = identity.name().map(str::to_string);
+    let created = Version::ZERO;
+    let query = ContinuousQuery {
+        name: name.clone(),
+        text,
+        owner,
+        created,
+    };
+    changes.make(&Change::CreateContinuousQuery {
+        database: database.clone(),
+        query,
+    })?;
+    let Some(range) = backfill else {
+        return Ok(());
+    };
+    // The query may have existed, with names that differ in case and so mean other databases.
+    backfills::authorized_query((&database, &name), identity, changes)?;
+    // The same statement again changes nothing.
+    let step = BackfillStep::Start {
+        range,
+        only_first: true,
+    };
+    backfills::change(&database, &name, step, changes)
+}
+
+/// Creating the same query again succeeds and changes nothing, which would leave one of a dropped user failing.
+fn check_owner_exists(
+    schema: &Schema,
+    database: &str,
+    name: &str,
+    identity: &Identity,
+) -> Result<(), QueryError> {
+    let databases = schema.databases.get(database).into_iter();
+    let mut queries = databases.flat_map(|database| &database.continuous_queries);
+    let owner = queries
+        .find(|query| query.name == name)
+        .and_then(|query| query.owner.as_deref());
+    match owner {
+        // Without authentication, owners do not matter.
+        Some(owner) if identity.name().is_some() && schema.user(owner).is_err() => {
+            Err(QueryError::Invalid(format!(
+                "continuous query already exists, and fails because its creator {owner:?} was dropped: drop it first"
+            )))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn check_count(schema: &Schema, database: &str, name: &str) -> Result<(), QueryError> {
+    let counts = schema
+        .databases
+        .values()
+        .map(|database| database.continuous_queries.len());
+    if counts.sum::<usize>() < QUERIES_MAX || schema.has_continuous_query(database, name) {
+        return Ok(());
+    }
+    Err(QueryError::Invalid(format!(
+        "the limit of {QUERIES_MAX} continuous queries is reached: drop some, or combine them with a regular \
+         expression and INTO :MEASUREMENT"
+    )))
+}
+
+/// One table for each database that `identity` may read, even if it has no queries. Queries that refer to other
+/// databases, too, are left out.
+pub fn show(engine: &Engine, identity: &Identity) -> Vec<SeriesChunk> {
+    // Checking privileges parses every query, so the schema is not locked meanwhile.
+    let databases: Vec<Database> = engine.with_schema(|schema| {
+        let databases = schema.databases.values();
+        databases
+            .filter(|database| identity.reads(&database.name))
+            .cloned()
+            .collect()
+    });
+    let tables = databases.iter().map(|database| {
+        let mut rows = TableBuilder::new(&database.name, &["name", "query"]);
+        for query in visible(database, identity) {
+            rows.push(vec![text(&query.name), text(&query.text)]);
+        }
+        rows.finish()
+    });
+    tables.collect()
+}
+
+/// The continuous queries of a database whose text a user may see.
+pub fn visible<'a>(
+    database: &'a Database,
+    identity: &'a Identity,
+) -> impl Iterator<Item = &'a ContinuousQuery> {
+    let may_see = move |query: &&ContinuousQuery| {
+        identity.is_admin()
+            || parse_query(&query.text)
+                .is_ok_and(|parsed| may_see(identity, &parsed, &database.name))
+    };
+    let queries = database.continuous_queries.iter();
+    queries.filter(move |query| identity.reads(&database.name) && may_see(query))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_query_beyond_the_limit_is_refused() {
+        let query = |number: usize| ContinuousQuery {
+            name: format!("q{number}"),
+            text: String::new(),
+            owner: None,
+            created: Version::ZERO,
+        };
+        let check = |count: usize, name: &str| {
+            let mut schema = Schema::default();
+            let database = schema.databases.entry("d".to_string()).or_default();
+            database.continuous_queries = (0..count).map(query).collect();
+            check_count(&schema, "d", name)
+        };
+        assert!(check(QUERIES_MAX - 1, "new").is_ok());
+        assert!(check(QUERIES_MAX, "q7").is_ok());
+        let error = check(QUERIES_MAX, "new").unwrap_err().to_string();
+        assert!(
+            error.contains("limit of 10000 continuous queries"),
+            "{error}"
+        );
+    }
+}

@@ -1,0 +1,411 @@
+//! The statements that change databases, policies, measurements and series.
+
+use std::sync::Arc;
+
+use auth::Identity;
+use influxql::ast::{
+    BinaryOp, CreateDatabase, DataType, DeleteSeries, Expr, MeasurementName, PolicyOptions, Source,
+    Statement,
+};
+use influxql::deeper;
+use influxql::split_condition;
+use query::context::QueryContext;
+use query::error::QueryError;
+use query::output::SeriesChunk;
+use regex::Regex;
+use replication::Changes;
+use storage::{Change, Engine, MeasurementScope, PolicyChange, SeriesPredicate, Table};
+
+use super::measurements::check_writable_type;
+use super::names::{check_name, check_not_old_database, check_not_old_measurement};
+use super::shards::ShardIds;
+use super::{backfills, continuous_queries, measurements, renames, subscriptions, users};
+
+/// The context of schema statements.
+#[derive(Clone, Copy)]
+pub struct SchemaContext<'a> {
+    pub engine: &'a Engine,
+    pub changes: &'a Changes,
+    pub shards: &'a ShardIds,
+    /// How long writes to the old name are forwarded after a rename, in nanoseconds.
+    pub forward_ns: i64,
+    /// Whether clients may write unsigned integers.
+    pub accepts_unsigned: bool,
+}
+
+/// Executes a statement that changes the schema or deletes points.
+///
+/// # Errors
+/// When the statement fails, with InfluxDB's message where it has one.
+pub fn apply(
+    statement: &Statement,
+    catalog: SchemaContext<'_>,
+    context: &QueryContext,
+    identity: &Identity,
+) -> Result<Vec<SeriesChunk>, QueryError> {
+    let (engine, changes) = (catalog.engine, catalog.changes);
+    if let Statement::DropRetentionPolicy { database, .. }
+    | Statement::DropContinuousQuery { database, .. }
+    | Statement::DropSubscription { database, .. } = statement
+    {
+        changes.look(|schema| check_not_old_database(database, schema, context.now_ns))?;
+    }
+    match statement {
+        Statement::AlterMeasurement(alter) => {
+            check_writable_type(alter, catalog.accepts_unsigned)?;
+            return measurements::alter(alter, catalog.forward_ns, (engine, changes), context);
+        }
+        Statement::CreateContinuousQuery(create) => {
+            continuous_queries::create(create, identity, engine.now_ns(), changes)?
+        }
+        Statement::Backfill {
+            name,
+            database,
+            condition,
+        } => backfills::start(
+            (database, name),
+            condition.as_ref(),
+            identity,
+            engine.now_ns(),
+            changes,
+        )?,
+        Statement::KillBackfill { name, database } => {
+            backfills::kill((database, name), identity, changes)?;
+        }
+        Statement::DropContinuousQuery { name, database } => {
+            changes.make(&Change::DropContinuousQuery {
+                database: database.clone(),
+                name: name.clone(),
+            })?;
+        }
+        Statement::CreateSubscription(create) => subscriptions::create(create, changes)?,
+        Statement::DropSubscription {
+            name,
+            database,
+            retention_policy,
+        } => changes.make(&Change::DropSubscription {
+            database: database.clone(),
+            policy: retention_policy.clone(),
+            name: name.clone(),
+        })?,
+        Statement::CreateUser(create) => users::create(create, engine, changes)?,
+        Statement::DropUser { name } => changes.make(&Change::DropUser { name: name.clone() })?,
+        Statement::SetPassword { user, password } => {
+            users::set_password(user, password, engine, changes)?
+        }
+        Statement::Grant(grant) => users::grant(grant, changes)?,
+        Statement::Revoke(revoke) => users::revoke(revoke, changes)?,
+        Statement::DropShard { id } => catalog.shards.drop_shard(*id, engine, changes)?,
+        other => apply_schema(other, catalog, context)?,
+    }
+    Ok(Vec::new())
+}
+
+/// Answers a `SHOW` statement from the catalog's records other than points.
+///
+/// # Errors
+/// When the object in question does not exist.
+pub fn show(
+    statement: &Statement,
+    engine: &Engine,
+    shards: &ShardIds,
+    identity: &Identity,
+) -> Result<Vec<SeriesChunk>, QueryError> {
+    Ok(match statement {
+        Statement::ShowBackfills => backfills::show(engine, identity),
+        Statement::ShowContinuousQueries => continuous_queries::show(engine, identity),
+        Statement::ShowSubscriptions => subscriptions::show(engine),
+        Statement::ShowUsers => users::show(engine),
+        Statement::ShowGrants { user } => users::show_grants(user, engine)?,
+        Statement::ShowShards => shards.show(engine),
+        Statement::ShowShardGroups => shards.show_groups(engine),
+        other => return Err(QueryError::misplaced(other)),
+    })
+}
+
+/// Executes changes to databases, policies, measurements and series.
+fn apply_schema(
+    statement: &Statement,
+    catalog: SchemaContext<'_>,
+    context: &QueryContext,
+) -> Result<(), QueryError> {
+    let changes = catalog.changes;
+    match statement {
+        Statement::CreateDatabase(create) => create_database(create, changes)?,
+        Statement::DropDatabase { name } => {
+            changes.make(&Change::DropDatabase { name: name.clone() })?
+        }
+        Statement::CreateRetentionPolicy(create) => {
+            check_name(&create.name)?;
+            changes.make(&Change::CreatePolicy {
+                database: create.database.clone(),
+                name: create.name.clone(),
+                policy: change_of(&create.options, create.default),
+            })?;
+        }
+        Statement::AlterRetentionPolicy(alter) => {
+            changes.make(&Change::AlterPolicy {
+                database: alter.database.clone(),
+                name: alter.name.clone(),
+                policy: change_of(&alter.options, alter.default),
+            })?;
+        }
+        Statement::DropRetentionPolicy { name, database } => {
+            changes.make(&Change::DropPolicy {
+                database: database.clone(),
+                name: name.clone(),
+            })?;
+        }
+        Statement::DropMeasurement { name } => {
+            let database = database_of(changes, context)?;
+            changes.make(&Change::DropMeasurement {
+                database,
+                name: name.clone(),
+            })?;
+        }
+        Statement::RenameDatabase { from, to } => {
+            renames::rename_database((from, to), catalog.forward_ns, changes)?
+        }
+        Statement::Delete(delete) => delete_series(delete, catalog, context, false)?,
+        Statement::DropSeries(drop) => delete_series(drop, catalog, context, true)?,
+        other => return Err(QueryError::misplaced(other)),
+    }
+    Ok(())
+}
+
+fn create_database(create: &CreateDatabase, changes: &Changes) -> Result<(), QueryError> {
+    check_name(&create.name)?;
+    let mut policy = None;
+    if let Some(options) = &create.policy {
+        let name = options.name.as_deref().filter(|name| !name.is_empty());
+        let name = name.unwrap_or("autogen");
+        check_name(name)?;
+        policy = Some((name.to_string(), change_of(options, true)));
+    }
+    let name = create.name.clone();
+    Ok(changes.make(&Change::CreateDatabase { name, policy })?)
+}
+
+fn change_of(options: &PolicyOptions, default: bool) -> PolicyChange {
+    PolicyChange {
+        new_name: None,
+        duration_ns: options.duration,
+        shard_duration_ns: options.shard_duration,
+        future_limit_ns: options.future_limit,
+        past_limit_ns: options.past_limit,
+        replication: options.replication,
+        default,
+    }
+}
+
+fn database_of(changes: &Changes, context: &QueryContext) -> Result<String, QueryError> {
+    if context.database.is_empty() {
+        return Err(QueryError::DatabaseRequired);
+    }
+    changes.look(|schema| Ok(schema.database(&context.database).map(|_| ())?))?;
+    Ok(context.database.clone())
+}
+
+fn delete_series(
+    delete: &DeleteSeries,
+    catalog: SchemaContext<'_>,
+    context: &QueryContext,
+    drop_series: bool,
+) -> Result<(), QueryError> {
+    let SchemaContext {
+        engine,
+        changes,
+        shards,
+        ..
+    } = catalog;
+    let database = database_of(changes, context)?;
+    let (condition, time) = split_condition(delete.condition.as_ref(), context.now_ns, None)
+        .map_err(|error| QueryError::Invalid(error.to_string()))?;
+    if drop_series && (time.has_min || time.has_max) {
+        return Err(QueryError::Invalid(
+            "DROP SERIES doesn't support time in WHERE clause".to_string(),
+        ));
+    }
+    let scopes = scopes_of(&delete.sources)?;
+    for (_, scope) in &scopes {
+        if let MeasurementScope::One(name) = scope {
+            changes.look(|schema| {
+                check_not_old_measurement((&database, name), schema, context.now_ns)
+            })?;
+        }
+    }
+    let mut series = SeriesPredicate::All;
+    if let Some(condition) = &condition {
+        match predicate_of(condition, &scopes, engine, shards, &database)? {
+            Some(predicate) => series = predicate,
+            None => return Ok(()),
+        }
+    }
+    for (policy, measurements) in scopes {
+        changes.make(&Change::Delete {
+            database: database.clone(),
+            policy,
+            measurements,
+            series: series.clone(),
+            min_time: time.min,
+            max_time: time.max,
+        })?;
+    }
+    Ok(())
+}
+
+/// The scope of a `FROM` clause: a policy, or all policies if it names none, and the measurements in it.
+type Scope = (Option<String>, MeasurementScope);
+
+fn scopes_of(sources: &[Source]) -> Result<Vec<Scope>, QueryError> {
+    if sources.is_empty() {
+        return Ok(vec![(None, MeasurementScope::All)]);
+    }
+    let mut scopes = Vec::with_capacity(sources.len());
+    for source in sources {
+        let Source::Measurement(measurement) = source else {
+            return Err(QueryError::Invalid(
+                "subqueries cannot be deleted from".to_string(),
+            ));
+        };
+        let scope = match &measurement.name {
+            MeasurementName::Name(name) => MeasurementScope::One(name.clone()),
+            MeasurementName::Regex(pattern) => MeasurementScope::Match(pattern.clone()),
+            MeasurementName::BackReference => continue,
+        };
+        scopes.push((measurement.retention_policy.clone(), scope));
+    }
+    Ok(scopes)
+}
+
+/// The series that a condition selects. `None` if the condition is invalid but there are no series: InfluxDB evaluates
+/// the condition only when it visits series.
+fn predicate_of(
+    condition: &Expr,
+    scopes: &[Scope],
+    engine: &Engine,
+    shards: &ShardIds,
+    database: &str,
+) -> Result<Option<SeriesPredicate>, QueryError> {
+    let mut meant = None;
+    for table in tables_in(scopes, engine, database)? {
+        let (fields, empty) = (table.fields(), table.series_count() == 0);
+        let is_field = |reference: &str| fields.iter().any(|(field, _)| field == reference);
+        match predicate(condition, &is_field) {
+            Ok(series) => meant = Some(series),
+            Err(_) if empty => {}
+            Err(Refused::Field) => {
+                let shard = shards.first(engine, &table.name().database, table.policy());
+                let refusal = format!("shard {shard}: {FIELDS_UNSUPPORTED}");
+                return Err(QueryError::Invalid(refusal));
+            }
+            Err(Refused::Other(error)) => return Err(error),
+        }
+    }
+    // Without a table there are no fields. An invalid condition then selects nothing.
+    Ok(meant.or_else(|| predicate(condition, &|_| false).ok()))
+}
+
+/// The existing tables in some scopes.
+fn tables_in(
+    scopes: &[Scope],
+    engine: &Engine,
+    database: &str,
+) -> Result<Vec<Arc<Table>>, QueryError> {
+    let mut meant = Vec::new();
+    for (policy, scope) in scopes {
+        let pattern = match scope {
+            MeasurementScope::Match(pattern) => {
+                Some(Regex::new(pattern).map_err(|error| QueryError::Invalid(error.to_string()))?)
+            }
+            _ => None,
+        };
+        let mut tables = engine.with_schema(|schema| schema.tables(Some(database)));
+        tables.retain(|table| {
+            let name = &table.name().measurement;
+            policy.as_ref().is_none_or(|own| *own == table.policy())
+                && match scope {
+                    MeasurementScope::All => true,
+                    MeasurementScope::One(own) | MeasurementScope::Fields(own, _) => own == name,
+                    MeasurementScope::Match(_) => {
+                        pattern.as_ref().is_some_and(|regex| regex.is_match(name))
+                    }
+                }
+        });
+        meant.extend(tables);
+    }
+    Ok(meant)
+}
+
+/// The reason why a condition cannot select series to delete.
+enum Refused {
+    /// The condition refers to a field.
+    Field,
+    Other(QueryError),
+}
+
+/// The maximum nesting depth of `AND` and `OR` in a condition.
+const LEVELS_MAX: usize = 500;
+
+const FIELDS_UNSUPPORTED: &str = "fields not supported in WHERE clause during deletion";
+
+/// Converts a condition on tags to the storage engine's predicate.
+fn predicate(
+    condition: &Expr,
+    is_field: &dyn Fn(&str) -> bool,
+) -> Result<SeriesPredicate, Refused> {
+    predicate_within(condition, is_field, LEVELS_MAX)
+}
+
+fn predicate_within(
+    condition: &Expr,
+    is_field: &dyn Fn(&str) -> bool,
+    levels: usize,
+) -> Result<SeriesPredicate, Refused> {
+    let invalid = || {
+        Refused::Other(QueryError::Invalid(format!(
+            "invalid condition on tags: {condition}"
+        )))
+    };
+    match condition {
+        Expr::Paren(inner) => deeper(|| predicate_within(inner, is_field, levels)),
+        Expr::Boolean(true) => Ok(SeriesPredicate::All),
+        Expr::Binary { op, lhs, rhs } if matches!(op, BinaryOp::And | BinaryOp::Or) => {
+            let Some(levels) = levels.checked_sub(1) else {
+                return Err(Refused::Other(QueryError::Invalid(format!(
+                    "the condition has more than {LEVELS_MAX} levels of AND and OR inside of one another"
+                ))));
+            };
+            let side = |side: &Expr| predicate_within(side, is_field, levels);
+            let both = vec![side(lhs)?, side(rhs)?];
+            Ok(match op {
+                BinaryOp::And => SeriesPredicate::And(both),
+                _ => SeriesPredicate::Or(both),
+            })
+        }
+        Expr::Binary { op, lhs, rhs } => {
+            let (Expr::VarRef { name, cast }, value) = (lhs.as_ref(), rhs.as_ref()) else {
+                return Err(invalid());
+            };
+            if cast.map_or_else(|| is_field(name), |cast| cast != DataType::Tag) {
+                return Err(Refused::Field);
+            }
+            match (op, value) {
+                (BinaryOp::Eq, Expr::String(value)) => {
+                    Ok(SeriesPredicate::Equal(name.clone(), value.clone()))
+                }
+                (BinaryOp::NotEq, Expr::String(value)) => {
+                    Ok(SeriesPredicate::NotEqual(name.clone(), value.clone()))
+                }
+                (BinaryOp::EqRegex, Expr::Regex(pattern)) => {
+                    Ok(SeriesPredicate::Match(name.clone(), pattern.clone()))
+                }
+                (BinaryOp::NotEqRegex, Expr::Regex(pattern)) => {
+                    Ok(SeriesPredicate::NotMatch(name.clone(), pattern.clone()))
+                }
+                _ => Err(invalid()),
+            }
+        }
+        _ => Err(invalid()),
+    }
+}

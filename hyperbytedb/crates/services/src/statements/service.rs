@@ -1,0 +1,453 @@
+//! The query service: executes statements and streams the encoded results in chunks.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use auth::{Forbidden, Identity, Permit, authorize};
+use http_server::layers::{Guarded, RequestId};
+use influxql::ast::{DeleteSeries, Query, SelectStatement, Statement};
+use query::context::QueryContext;
+use query::encode::Encode;
+use query::error::QueryError;
+use query::execute::execute_select;
+use query::kind::{Executor, kind_of};
+use query::output::SeriesChunk;
+use query::scan::Reader;
+use query::scan_budget::ScanBudget;
+use query::scan_cost::ScanCost;
+use query::schema::SchemaView;
+use replication::Changes;
+use storage::Engine;
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::sync::mpsc;
+use tower::Service;
+use tracing::Span;
+
+use super::admission::Admission;
+use super::error::StatementError;
+use super::into;
+use super::query_thread;
+use super::request::{
+    InlineBudget, RunningQuery, may_run_at_once, may_run_inline, run, run_inline,
+};
+use super::running::RunningQueries;
+use super::schema;
+use super::shards::ShardIds;
+use super::stream::{CHUNKS_AHEAD, Chunk, ResultStream};
+use crate::monitor::metrics::QueryLoad;
+use crate::monitor::{Diagnostics, Statistics, collect};
+use crate::statement_summary::Statements;
+use crate::write::WriteService;
+
+/// A client that reads none of the pending chunks of its response for this time counts as gone. Stalled connections are
+/// closed earlier; this is the only limit for a stream of HTTP/2.
+const PATIENCE: Duration = Duration::from_secs(300);
+
+/// The limits of one statement.
+#[derive(Debug, Clone, Copy)]
+pub struct QueryLimits {
+    pub timeout: Option<Duration>,
+    pub memory_bytes_max: usize,
+    pub buckets_max: usize,
+    /// The number of requests that execute concurrently; others wait.
+    pub concurrent_max: usize,
+    /// How long writes to the old name are forwarded after a rename.
+    pub rename_forwarding: Duration,
+}
+
+/// Creates an empty encoder.
+pub type MakeEncoder = Box<dyn Fn() -> Box<dyn Encode> + Send + Sync>;
+
+/// A parsed request.
+pub struct QueryRequest {
+    pub identity: Identity,
+    /// The request id in logs.
+    pub id: Option<RequestId>,
+    pub query: Arc<Query>,
+    pub database: String,
+    pub policy: Option<String>,
+    /// Creates the encoder of the results.
+    pub encoder: MakeEncoder,
+    /// Send every document at once instead of buffering (`chunked=true`).
+    pub chunked: bool,
+    /// The request was a GET, for which InfluxDB warns about changes.
+    pub read_only: bool,
+    /// Counts what is read, if the client wants to know.
+    pub cost: Option<Arc<ScanCost>>,
+}
+
+impl Guarded for QueryRequest {
+    type Refusal = Forbidden;
+
+    fn check(&self) -> Result<(), Forbidden> {
+        authorize(&self.identity, &self.query, &self.database)
+    }
+}
+
+/// The components of a query service.
+pub struct QueryParts {
+    pub engine: Arc<Engine>,
+    /// Applies schema changes.
+    pub changes: Changes,
+    pub schema: Arc<dyn SchemaView>,
+    pub reader: Arc<dyn Reader>,
+    /// Writes the points of `INTO`.
+    pub write: WriteService,
+    pub statistics: Arc<Statistics>,
+    pub diagnostics: Arc<Diagnostics>,
+    pub statements: Arc<Statements>,
+}
+
+/// Executes queries.
+#[derive(Clone)]
+pub struct QueryService {
+    pub(super) engine: Arc<Engine>,
+    changes: Changes,
+    pub(super) schema: Arc<dyn SchemaView>,
+    pub(super) reader: Arc<dyn Reader>,
+    pub(super) write: WriteService,
+    pub(super) limits: QueryLimits,
+    admission: Admission,
+    running: Arc<RunningQueries>,
+    pub(super) shards: Arc<ShardIds>,
+    pub(super) statistics: Arc<Statistics>,
+    diagnostics: Arc<Diagnostics>,
+    pub(super) statements: Arc<Statements>,
+}
+
+impl QueryService {
+    #[must_use]
+    pub fn new(parts: QueryParts, limits: QueryLimits) -> Self {
+        Self {
+            engine: parts.engine,
+            changes: parts.changes,
+            schema: parts.schema,
+            reader: parts.reader,
+            write: parts.write,
+            limits,
+            admission: Admission::new(limits.concurrent_max, limits.timeout),
+            running: Arc::default(),
+            shards: Arc::default(),
+            statistics: parts.statistics,
+            diagnostics: parts.diagnostics,
+            statements: parts.statements,
+        }
+    }
+
+    /// The current number of requests.
+    #[must_use]
+    pub fn load(&self) -> QueryLoad {
+        self.admission.load()
+    }
+
+    /// Runs a closure on a thread that may block. It counts towards the limit of concurrent queries.
+    ///
+    /// # Errors
+    /// When admission or execution takes too long.
+    pub async fn blocking<T: Send + 'static>(
+        &self,
+        run: impl FnOnce(&QueryService) -> Result<T, QueryError> + Send + 'static,
+    ) -> Result<T, QueryError> {
+        let permit = self.admission.admit().await?;
+        let service = self.clone();
+        let span = Span::current();
+        let task = query_thread::spawn(move || {
+            let result = span.in_scope(|| run(&service));
+            drop(permit);
+            result
+        });
+        task.await.unwrap_or(Err(QueryError::Killed))
+    }
+
+    /// Checks that this node has all points.
+    ///
+    /// # Errors
+    /// When other nodes are still copying points to it.
+    pub fn check_whole(&self) -> Result<(), QueryError> {
+        Ok(self.changes.check_whole()?)
+    }
+
+    /// Executes a `SELECT` on the calling thread and passes its rows to `visit`.
+    ///
+    /// # Errors
+    /// Like any other statement, and the errors of `visit`.
+    pub fn select(
+        &self,
+        select: &SelectStatement,
+        identity: &Identity,
+        database: &str,
+        visit: &mut dyn FnMut(SeriesChunk) -> Result<(), QueryError>,
+    ) -> Result<(), QueryError> {
+        let context = self.context(database.to_string(), None, Arc::default());
+        let statement = Statement::Select(Box::new(select.clone()));
+        let permit = self.permit(identity, &statement, database)?;
+        self.listed(select, &context, |rows| {
+            let (schema, reader) = (self.schema.as_ref(), self.reader.as_ref());
+            let selected = execute_select(select, schema, reader, &context)?;
+            for chunk in selected.counted(rows.clone()).chunks {
+                permit.verify(&self.engine)?;
+                visit(chunk?)?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Executes the `SELECT … INTO` of a continuous query on the calling thread, which must be allowed to block, and
+    /// returns the number of points written. Statements for several intervals write in common batches, so the order of
+    /// their writes is lost. They can still read points that have just expired for other queries, and stop when
+    /// `cancelled` is set.
+    ///
+    /// # Errors
+    /// Like any other statement.
+    pub fn run_continuous(
+        &self,
+        selects: &[SelectStatement],
+        database: &str,
+        timeout: Option<Duration>,
+        cancelled: &Arc<AtomicBool>,
+    ) -> Result<usize, QueryError> {
+        let deadline = timeout.map(|timeout| Instant::now() + timeout);
+        let runtime = Handle::current();
+        let mut writer = into::Writer::new(self, &runtime, None);
+        for select in selects {
+            let context = QueryContext {
+                deadline,
+                scan_budget: Arc::new(ScanBudget::of_kept()),
+                ..self.context(database.to_string(), None, cancelled.clone())
+            };
+            self.listed(select, &context, |rows| writer.add(select, &context, rows))?;
+        }
+        writer.finish()
+    }
+
+    /// Executes a `DELETE` on the calling thread.
+    ///
+    /// # Errors
+    /// Like any other statement.
+    pub fn delete(
+        &self,
+        delete: &DeleteSeries,
+        identity: &Identity,
+        database: String,
+    ) -> Result<(), QueryError> {
+        self.change(&Statement::Delete(delete.clone()), identity, database)
+    }
+
+    fn change(
+        &self,
+        statement: &Statement,
+        identity: &Identity,
+        database: String,
+    ) -> Result<(), QueryError> {
+        self.refresh_privileges(identity, std::slice::from_ref(statement))?;
+        let permit = self.permit(identity, statement, &database)?;
+        let context = self.context(database, None, Arc::default());
+        self.apply(statement, &permit, &context).map(drop)
+    }
+
+    /// Catches up with the cluster before a user's statements change it. A node that is behind may answer reads by the
+    /// privileges that it knows, but a dropped user must not reach all other nodes through it.
+    pub(super) fn refresh_privileges(
+        &self,
+        identity: &Identity,
+        statements: &[Statement],
+    ) -> Result<(), QueryError> {
+        let is_change = |statement| kind_of(statement).executor == Executor::Change;
+        if identity.name().is_some() && statements.iter().any(is_change) {
+            self.changes.catch_up_for_change()?;
+        }
+        Ok(())
+    }
+
+    /// Authorizes a statement that is about to run.
+    pub(super) fn permit(
+        &self,
+        identity: &Identity,
+        statement: &Statement,
+        database: &str,
+    ) -> Result<Permit, Forbidden> {
+        if *identity == Identity::Server {
+            return Ok(Permit::unpinned(Identity::Server));
+        }
+        self.engine
+            .with_schema(|schema| Permit::issue(identity, statement, database, schema))
+    }
+
+    /// Executes an internal statement of the server on the calling thread and discards its result.
+    ///
+    /// # Errors
+    /// Like any other statement.
+    pub fn run_alone(&self, statement: &Statement) -> Result<(), QueryError> {
+        match statement {
+            Statement::Select(select) if select.target.is_some() => {
+                let select = std::slice::from_ref(&**select);
+                let written = self.run_continuous(select, "", None, &Arc::default());
+                written.map(|_points| ())
+            }
+            other => self.change(other, &Identity::Server, String::new()),
+        }
+    }
+
+    /// Lists a `SELECT` as running while `run` executes it. `run` counts the rows.
+    fn listed<T>(
+        &self,
+        select: &SelectStatement,
+        context: &QueryContext,
+        run: impl FnOnce(&Arc<AtomicU64>) -> Result<T, QueryError>,
+    ) -> Result<T, QueryError> {
+        let query = Arc::new(Query {
+            statements: vec![Statement::Select(Box::new(select.clone()))],
+        });
+        let cancelled = context.cancelled.clone();
+        let running = self
+            .running
+            .register(query.clone(), &context.database, None, cancelled);
+        let watched = self
+            .statements
+            .begin(&query.statements[0], &context.database);
+        let rows = Arc::new(AtomicU64::new(0));
+        let result = watched.span().in_scope(|| run(&rows));
+        let error = result.as_ref().err().map(ToString::to_string);
+        let (rows, bytes) = (rows.load(Ordering::Relaxed), context.scan_budget.bytes());
+        watched.end(rows, bytes, error.as_deref());
+        drop(running);
+        result
+    }
+
+    /// Executes a statement that changes the schema or deletes points.
+    pub(super) fn apply(
+        &self,
+        statement: &Statement,
+        permit: &Permit,
+        context: &QueryContext,
+    ) -> Result<Vec<SeriesChunk>, QueryError> {
+        let catalog = schema::SchemaContext {
+            engine: &self.engine,
+            changes: &self.changes.pinned(&permit.pins),
+            shards: &self.shards,
+            forward_ns: i64::try_from(self.limits.rename_forwarding.as_nanos()).unwrap_or(i64::MAX),
+            accepts_unsigned: self.write.accepts_unsigned(),
+        };
+        schema::apply(statement, catalog, context, &permit.identity)
+    }
+
+    /// The execution context of an internal statement.
+    pub(super) fn context(
+        &self,
+        database: String,
+        policy: Option<String>,
+        cancelled: Arc<AtomicBool>,
+    ) -> QueryContext {
+        QueryContext {
+            asker: Arc::new(Identity::Server),
+            database,
+            policy,
+            now_ns: self.engine.now_ns(),
+            deadline: self.limits.timeout.map(|timeout| Instant::now() + timeout),
+            memory_bytes_max: self.limits.memory_bytes_max,
+            buckets_max: self.limits.buckets_max,
+            cancelled,
+            scan_budget: Arc::default(),
+        }
+    }
+}
+
+impl QueryService {
+    /// Executes `KILL QUERY`.
+    pub(super) fn kill(&self, statement: &Statement) -> Result<(), QueryError> {
+        match statement {
+            Statement::KillQuery { id, .. } if self.running.kill(*id) => Ok(()),
+            Statement::KillQuery { id, .. } => {
+                Err(QueryError::Invalid(format!("no such query id: {id}")))
+            }
+            other => Err(QueryError::misplaced(other)),
+        }
+    }
+
+    /// Answers the `SHOW` statements about the server.
+    pub(super) fn show(
+        &self,
+        statement: &Statement,
+        identity: &Identity,
+    ) -> Result<Vec<SeriesChunk>, QueryError> {
+        Ok(match statement {
+            Statement::ShowQueries => self.running.show(identity),
+            Statement::ShowDiagnostics { module } => self.diagnostics.show(module.as_deref()),
+            Statement::ShowStats { module } => {
+                let groups = collect(&self.statistics, &self.engine);
+                let module = module.as_deref();
+                let wanted = groups
+                    .iter()
+                    .filter(|group| module.is_none_or(|module| group.name == module));
+                wanted.map(|group| group.chunk()).collect()
+            }
+            other => return schema::show(other, &self.engine, &self.shards, identity),
+        })
+    }
+}
+
+/// Returns true if a runtime thread may block after it has handed over its tasks.
+fn threads_may_block() -> bool {
+    Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread
+}
+
+impl Service<QueryRequest> for QueryService {
+    type Response = mpsc::Receiver<Chunk>;
+    type Error = StatementError;
+    type Future =
+        Pin<Box<dyn Future<Output = Result<mpsc::Receiver<Chunk>, StatementError>> + Send>>;
+
+    fn poll_ready(&mut self, _context: &mut Context<'_>) -> Poll<Result<(), StatementError>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: QueryRequest) -> Self::Future {
+        let service = self.clone();
+        let cancelled = Arc::new(AtomicBool::new(false));
+        let registered = service.running.register(
+            request.query.clone(),
+            &request.database,
+            request.identity.name(),
+            cancelled.clone(),
+        );
+        let running = RunningQuery::new(request, cancelled, registered);
+        Box::pin(async move {
+            let mut statements = running.request.query.statements.iter();
+            if statements.any(|statement| kind_of(statement).reads_points) {
+                service.check_whole()?;
+            }
+            let permit = service.admission.admit().await?;
+            service.statistics.queries_executed.add(1);
+            let (chunks, answer) = mpsc::channel(CHUNKS_AHEAD);
+            if may_run_inline(&running.request.query) && threads_may_block() {
+                // Waking another thread, for the query or for the other tasks of this thread, can take as long as the
+                // query itself.
+                let mut whole = None;
+                if may_run_at_once(&running.request.query) {
+                    whole = run_inline(&service, &running, InlineBudget::AT_ONCE);
+                }
+                if whole.is_none() {
+                    let run = || run_inline(&service, &running, InlineBudget::BLOCKING);
+                    whole = tokio::task::block_in_place(run);
+                }
+                if let Some(whole) = whole {
+                    // A new channel has room. If no chunk is sent, the client is told that the request failed.
+                    let _sent = whole.map(|whole| chunks.try_send(Chunk::Last(whole)));
+                    return Ok(answer);
+                }
+            }
+            let span = Span::current();
+            query_thread::spawn(move || {
+                let stream =
+                    ResultStream::new(chunks, running.cancelled.clone(), PATIENCE, Some(permit));
+                span.in_scope(|| run(&service, &running, stream));
+                drop(running);
+            });
+            Ok(answer)
+        })
+    }
+}

@@ -1,0 +1,135 @@
+//! `CREATE`, `DROP` and `SHOW SUBSCRIPTIONS`.
+
+use influxql::ast::CreateSubscription;
+use observability::secrets::redact_url;
+use query::error::QueryError;
+use query::expression::value::Value;
+use query::output::SeriesChunk;
+use query::output::table::{TableBuilder, text};
+use replication::Changes;
+use storage::{Change, Database, Engine, Subscription};
+use url::Url;
+
+/// The maximum number of subscriptions of a database, whose record is written again for each new one.
+const SUBSCRIPTIONS_MAX: usize = 2_000;
+
+/// Stores a subscription.
+///
+/// # Errors
+/// When a destination is not an `http`, `https` or `udp` address with a port, the database or policy does not exist,
+/// the policy has a subscription of this name, or the database has too many.
+pub fn create(create: &CreateSubscription, changes: &Changes) -> Result<(), QueryError> {
+    for destination in &create.destinations {
+        check_destination(destination)?;
+    }
+    changes.look(|schema| check_count(schema.databases.get(&create.database)))?;
+    let subscription = Subscription {
+        name: create.name.clone(),
+        policy: create.retention_policy.clone(),
+        mode: create.mode.clone(),
+        destinations: create.destinations.clone(),
+    };
+    Ok(changes.make(&Change::CreateSubscription {
+        database: create.database.clone(),
+        subscription,
+    })?)
+}
+
+fn check_count(database: Option<&Database>) -> Result<(), QueryError> {
+    match database {
+        Some(database) if database.subscriptions.len() >= SUBSCRIPTIONS_MAX => {
+            Err(QueryError::Invalid(format!(
+                "database {:?} has reached the limit of {SUBSCRIPTIONS_MAX} subscriptions: drop some, or give one several \
+             destinations",
+                database.name
+            )))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// InfluxDB requires an explicit port, even if it is the default one.
+fn check_destination(destination: &str) -> Result<(), QueryError> {
+    let invalid = || {
+        let shown = redact_url(destination);
+        QueryError::Invalid(format!("invalid subscription URL: {shown}"))
+    };
+    let url = Url::parse(destination).map_err(|_| invalid())?;
+    let authority = destination
+        .split_once("://")
+        .map(|(_, rest)| rest.split(['/', '?', '#']).next().unwrap_or_default())
+        .ok_or_else(invalid)?;
+    let port = authority.rsplit_once(':').map(|(_, port)| port);
+    let has_port = port.is_some_and(|port| port.parse::<u16>().is_ok());
+    if !matches!(url.scheme(), "http" | "https" | "udp") || !has_port {
+        return Err(invalid());
+    }
+    Ok(())
+}
+
+/// One table for each database that has subscriptions.
+pub fn show(engine: &Engine) -> Vec<SeriesChunk> {
+    const COLUMNS: [&str; 4] = ["retention_policy", "name", "mode", "destinations"];
+    engine.with_schema(|schema| {
+        let databases = schema.databases.values();
+        let tables = databases.filter(|database| !database.subscriptions.is_empty());
+        let tables = tables.map(|database| {
+            let mut rows = TableBuilder::new(&database.name, &COLUMNS);
+            for subscription in &database.subscriptions {
+                rows.push(vec![
+                    text(&subscription.policy),
+                    text(&subscription.name),
+                    text(&subscription.mode),
+                    Value::Texts(subscription.destinations.clone()),
+                ]);
+            }
+            rows.finish()
+        });
+        tables.collect()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn subscription_beyond_the_limit_is_rejected() {
+        let check = |count| {
+            let subscription = Subscription {
+                name: "s".into(),
+                policy: "autogen".into(),
+                mode: "ALL".into(),
+                destinations: Vec::new(),
+            };
+            check_count(Some(&Database {
+                subscriptions: vec![subscription; count],
+                ..Database::default()
+            }))
+        };
+        assert!(check(SUBSCRIPTIONS_MAX - 1).is_ok());
+        assert!(
+            check(SUBSCRIPTIONS_MAX)
+                .unwrap_err()
+                .to_string()
+                .contains("limit of 2000")
+        );
+    }
+
+    #[test]
+    fn errors_show_no_credentials() {
+        let error = check_destination("http://u:p@ss@host:port").unwrap_err();
+        assert!(error.to_string().ends_with(" http://[REDACTED]@host:port"));
+    }
+
+    #[test]
+    fn destinations_need_a_known_scheme_and_a_port() {
+        for good in ["http://x:80", "https://[::1]:443/w", "udp://127.0.0.1:9"] {
+            assert!(check_destination(good).is_ok(), "{good}");
+        }
+        for bad in ["nourl", "http://x", "ftp://x:1", "udp://x:99999", "http://"] {
+            let error = check_destination(bad).unwrap_err().to_string();
+            assert_eq!(error, format!("invalid subscription URL: {bad}"));
+        }
+    }
+}

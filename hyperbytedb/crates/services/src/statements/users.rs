@@ -1,0 +1,159 @@
+//! The statements about users and their privileges.
+
+use influxql::ast::{CreateUser, Grant, Privilege as Granted};
+use influxql::quote_ident;
+use query::error::QueryError;
+use query::expression::value::Value;
+use query::output::SeriesChunk;
+use query::output::table::{TableBuilder, text};
+use replication::Changes;
+use storage::{Change, Engine, Privilege, StorageError};
+
+/// Creates a user. Creating the same user again succeeds.
+///
+/// # Errors
+/// When the name is empty, or the user exists with another password or other privileges.
+pub fn create(create: &CreateUser, engine: &Engine, changes: &Changes) -> Result<(), QueryError> {
+    if create.name.is_empty() {
+        return Err(QueryError::Invalid("username required".to_string()));
+    }
+    if create.is_hash && !auth::is_hash(&create.password) {
+        let message =
+            "the hash of a password must be of bcrypt ($2a$10$…) or Argon2id ($argon2id$…)";
+        return Err(QueryError::Invalid(message.to_string()));
+    }
+    let existing = engine.with_schema(|schema| schema.user(&create.name).cloned());
+    if let Ok(user) = existing {
+        let same_password = match create.is_hash {
+            true => create.password == user.hash,
+            false => auth::verify(&create.password, &user.hash),
+        };
+        let same = user.admin == create.admin && same_password;
+        return if same {
+            Ok(())
+        } else {
+            Err(StorageError::UserExists.into())
+        };
+    }
+    let hash = match create.is_hash {
+        true => create.password.clone(),
+        false => hash(&create.password)?,
+    };
+    Ok(changes.make(&Change::CreateUser {
+        name: create.name.clone(),
+        hash,
+        admin: create.admin,
+    })?)
+}
+
+/// # Errors
+/// When the user does not exist.
+pub fn set_password(
+    user: &str,
+    password: &str,
+    engine: &Engine,
+    changes: &Changes,
+) -> Result<(), QueryError> {
+    engine.with_schema(|schema| schema.user(user).map(|_| ()))?;
+    let hash = hash(password)?;
+    Ok(changes.make(&Change::SetPassword {
+        name: user.to_string(),
+        hash,
+        instead_of: None,
+    })?)
+}
+
+/// Grants a user a privilege on a database, replacing the previous one, or all privileges.
+///
+/// # Errors
+/// When the user or database does not exist.
+pub fn grant(grant: &Grant, changes: &Changes) -> Result<(), QueryError> {
+    Ok(changes.make(&Change::Grant {
+        user: grant.user.clone(),
+        database: grant.database.clone(),
+        privilege: stored(grant.privilege),
+    })?)
+}
+
+/// Revokes a privilege on a database, or all privileges.
+///
+/// # Errors
+/// When the user or database does not exist.
+pub fn revoke(revoke: &Grant, changes: &Changes) -> Result<(), QueryError> {
+    Ok(changes.make(&Change::Revoke {
+        user: revoke.user.clone(),
+        database: revoke.database.clone(),
+        privilege: stored(revoke.privilege),
+    })?)
+}
+
+/// The warning that dropping a user stops the continuous queries that run with the user's privileges, if there are any.
+pub fn drop_warning(user: &str, engine: &Engine) -> Option<String> {
+    let queries: Vec<String> = engine.with_schema(|schema| {
+        let queries = schema.databases.values().flat_map(|database| {
+            let queries = database.continuous_queries.iter();
+            queries
+                .filter(|query| query.owner.as_deref() == Some(user))
+                .map(|query| {
+                    format!(
+                        "{} ON {}",
+                        quote_ident(&query.name),
+                        quote_ident(&database.name)
+                    )
+                })
+        });
+        queries.collect()
+    });
+    (!queries.is_empty()).then(|| {
+        format!(
+            "these continuous queries run as user {user:?} and fail from now on; drop them and create them again \
+             as another user: {}",
+            queries.join(", ")
+        )
+    })
+}
+
+/// `SHOW USERS`.
+pub fn show(engine: &Engine) -> Vec<SeriesChunk> {
+    let mut rows = TableBuilder::new("", &["user", "admin"]);
+    engine.with_schema(|schema| {
+        for user in &schema.users {
+            rows.push(vec![text(&user.name), Value::Boolean(user.admin)]);
+        }
+    });
+    vec![rows.finish()]
+}
+
+/// `SHOW GRANTS FOR …`.
+///
+/// # Errors
+/// When the user does not exist.
+pub fn show_grants(user: &str, engine: &Engine) -> Result<Vec<SeriesChunk>, QueryError> {
+    let mut rows = TableBuilder::new("", &["database", "privilege"]);
+    engine.with_schema(|schema| {
+        for (database, privilege) in &schema.user(user)?.privileges {
+            let name = match privilege {
+                Privilege::None => "NO PRIVILEGES",
+                Privilege::Read => "READ",
+                Privilege::Write => "WRITE",
+                Privilege::All => "ALL PRIVILEGES",
+            };
+            rows.push(vec![text(database), text(name)]);
+        }
+        Ok::<(), StorageError>(())
+    })?;
+    Ok(vec![rows.finish()])
+}
+
+fn stored(privilege: Granted) -> Privilege {
+    match privilege {
+        Granted::Read => Privilege::Read,
+        Granted::Write => Privilege::Write,
+        Granted::All => Privilege::All,
+    }
+}
+
+fn hash(password: &str) -> Result<String, QueryError> {
+    auth::hash(password)
+        .map_err(|error| QueryError::Internal(format!("cannot hash the password: {error}")))
+}

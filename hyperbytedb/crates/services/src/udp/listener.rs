@@ -1,0 +1,291 @@
+//! Receives datagrams, combines them into batches and passes these to the write service.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use auth::Identity;
+use points::line_protocol::Precision;
+use points::{Batch, DecodeOptions, decode};
+use replication::Changes;
+use socket2::SockRef;
+use storage::{Change, Engine, OldNames};
+use tokio::net::UdpSocket;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+
+use super::batch::Collected;
+use crate::monitor::Statistics;
+use crate::write::{Destination, WriteError, WriteService};
+
+/// The largest possible UDP datagram.
+const DATAGRAM_BYTES_MAX: usize = 64 << 10;
+/// The size of received datagrams in bytes at which a batch is written, even if it has few points.
+const BATCH_BYTES_MAX: usize = 4 << 20;
+
+/// The settings of a UDP listener.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    /// Address and port.
+    pub address: String,
+    /// The database for the points, created if it does not exist.
+    pub database: String,
+    /// `None` for the default policy.
+    pub policy: Option<String>,
+    pub precision: Precision,
+    /// The number of points in a batch.
+    pub batch_points: usize,
+    /// The number of batches that may wait for the storage engine. Further points are dropped.
+    pub batches_pending: usize,
+    /// The longest time that a point waits for its batch to fill.
+    pub batch_timeout: Duration,
+    /// The size of the socket's receive buffer in bytes; 0 = the system's default.
+    pub read_buffer_bytes: usize,
+    /// Accept unsigned integers such as `42u`.
+    pub unsigned: bool,
+}
+
+/// A bound socket.
+pub struct Listener {
+    socket: UdpSocket,
+    settings: Settings,
+    statistics: Arc<Statistics>,
+}
+
+impl Listener {
+    /// Binds the socket and logs its address.
+    ///
+    /// # Errors
+    /// When the address is not available, or the buffer size cannot be set.
+    pub async fn bind(settings: Settings, statistics: Arc<Statistics>) -> io::Result<Self> {
+        let socket = UdpSocket::bind(&settings.address).await?;
+        if settings.read_buffer_bytes > 0 {
+            SockRef::from(&socket).set_recv_buffer_size(settings.read_buffer_bytes)?;
+        }
+        let address = socket.local_addr()?;
+        statistics.udp.bound(address);
+        tracing::info!(
+            "listening on udp://{address} for database {:?}",
+            settings.database
+        );
+        Ok(Self {
+            socket,
+            settings,
+            statistics,
+        })
+    }
+
+    /// Receives datagrams until `stop` completes, then stores the remaining points.
+    pub async fn run(
+        self,
+        engine: Arc<Engine>,
+        changes: Changes,
+        write: WriteService,
+        mut stop: oneshot::Receiver<()>,
+    ) {
+        let (batches, pending) = mpsc::channel(self.settings.batches_pending.max(1));
+        let writer = Writer {
+            database: self.settings.database.clone(),
+            policy: self.settings.policy.clone(),
+            engine: engine.clone(),
+            changes,
+            write,
+            statistics: self.statistics.clone(),
+            ready: false,
+        };
+        let writer = tokio::spawn(writer.run(pending));
+        let mut receiver = Receiver {
+            listener: self,
+            engine,
+            collected: Collected::default(),
+            collected_bytes: 0,
+            batches,
+        };
+        let mut datagram = vec![0; DATAGRAM_BYTES_MAX];
+        let mut due = None;
+        loop {
+            tokio::select! {
+                _stopped = &mut stop => break,
+                () = until(due) => receiver.hand_on(),
+                received = receiver.listener.socket.recv(&mut datagram) => match received {
+                    Ok(length) => receiver.take(&datagram[..length]),
+                    Err(error) => receiver.failed(&error).await,
+                },
+            }
+            due = match receiver.collected.points() {
+                0 => None,
+                _ => {
+                    due.or_else(|| Some(Instant::now() + receiver.listener.settings.batch_timeout))
+                }
+            };
+        }
+        // Datagrams in the socket's buffer were sent before the stop.
+        while let Ok(length) = receiver.listener.socket.try_recv(&mut datagram) {
+            receiver.take(&datagram[..length]);
+        }
+        receiver.end().await;
+        if let Err(error) = writer.await {
+            tracing::warn!(%error, "UDP: writer stopped unexpectedly");
+        }
+    }
+}
+
+/// Sleeps until `due`, or for ever without one.
+async fn until(due: Option<Instant>) {
+    match due {
+        Some(due) => tokio::time::sleep_until(due).await,
+        None => std::future::pending().await,
+    }
+}
+
+/// Combines datagrams into batches.
+struct Receiver {
+    listener: Listener,
+    engine: Arc<Engine>,
+    collected: Collected,
+    /// The size of the datagrams in the current batch.
+    collected_bytes: usize,
+    batches: mpsc::Sender<Batch>,
+}
+
+impl Receiver {
+    /// Decodes a datagram. Lines that cannot be parsed are counted and skipped.
+    fn take(&mut self, datagram: &[u8]) {
+        let settings = &self.listener.settings;
+        let counters = &self.listener.statistics.udp;
+        counters.bytes_received.add(datagram.len() as u64);
+        let decoded = decode(
+            datagram,
+            &DecodeOptions {
+                precision: settings.precision,
+                default_time_ns: self.engine.now_ns(),
+                max_points: usize::MAX,
+                unsigned: settings.unsigned,
+            },
+        );
+        counters.points_received.add(decoded.points as u64);
+        counters.points_dropped.add(decoded.dropped.points as u64);
+        if let Some(text) = decoded.error_text() {
+            counters.parse_failed.add(decoded.failed_lines as u64);
+            tracing::debug!(error = text, "UDP: lines left out");
+        }
+        self.collected.add(decoded.batch);
+        self.collected_bytes += datagram.len();
+        let full = self.collected.points() >= self.listener.settings.batch_points;
+        if full || self.collected_bytes >= BATCH_BYTES_MAX {
+            self.hand_on();
+        }
+    }
+
+    /// Passes the batch to the writer, or drops it if too many are waiting, because the socket must not wait for the
+    /// disk.
+    fn hand_on(&mut self) {
+        self.collected_bytes = 0;
+        let batch = self.collected.take();
+        if batch.rows() == 0 {
+            return;
+        }
+        let waiting = &self.listener.statistics.udp.batches_waiting;
+        waiting.add(1);
+        if let Err(refused) = self.batches.try_send(batch) {
+            waiting.end();
+            self.dropped(refused.into_inner().rows());
+        }
+    }
+
+    fn dropped(&self, points: usize) {
+        let counters = &self.listener.statistics.udp;
+        counters.points_dropped.add(points as u64);
+        counters.batches_failed.add(1);
+        tracing::warn!(points, "UDP: points dropped, the storage engine is behind");
+    }
+
+    async fn failed(&self, error: &io::Error) {
+        self.listener.statistics.udp.read_failed.add(1);
+        tracing::warn!(%error, "UDP: receive failed");
+        // Avoids a busy loop if the error persists.
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+
+    /// Waits until there is room for the last batch.
+    async fn end(mut self) {
+        let batch = self.collected.take();
+        if batch.rows() == 0 {
+            return;
+        }
+        let waiting = &self.listener.statistics.udp.batches_waiting;
+        waiting.add(1);
+        if let Err(refused) = self.batches.send(batch).await {
+            waiting.end();
+            self.dropped(refused.0.rows());
+        }
+    }
+}
+
+/// Stores batches one after another.
+struct Writer {
+    database: String,
+    policy: Option<String>,
+    engine: Arc<Engine>,
+    /// Creates the database.
+    changes: Changes,
+    write: WriteService,
+    statistics: Arc<Statistics>,
+    /// The database is believed to exist.
+    ready: bool,
+}
+
+impl Writer {
+    async fn run(mut self, mut batches: mpsc::Receiver<Batch>) {
+        while let Some(batch) = batches.recv().await {
+            self.statistics.udp.batches_waiting.end();
+            let points = batch.rows() as u64;
+            let stored = match self.prepare().await {
+                Ok(()) => {
+                    let (database, policy) = (self.database.clone(), self.policy.clone());
+                    let destination = Destination::new(database, policy, OldNames::Forward);
+                    self.write.store(Identity::Server, destination, batch).await
+                }
+                Err(error) => Err(error),
+            };
+            let counters = &self.statistics.udp;
+            match stored {
+                Ok(()) => {
+                    counters.batches_written.add(1);
+                    counters.points_written.add(points);
+                }
+                Err(WriteError::Partial {
+                    reason, dropped, ..
+                }) => {
+                    counters.batches_written.add(1);
+                    counters
+                        .points_written
+                        .add(points.saturating_sub(dropped as u64));
+                    counters.points_dropped.add(dropped as u64);
+                    tracing::warn!(reason, dropped, "UDP: points dropped");
+                }
+                Err(error) => {
+                    // The database may have been dropped.
+                    self.ready = false;
+                    counters.batches_failed.add(1);
+                    counters.points_dropped.add(points);
+                    tracing::warn!(%error, points, "UDP: batch not stored");
+                }
+            }
+        }
+    }
+
+    /// Creates the database before the first batch.
+    async fn prepare(&mut self) -> Result<(), WriteError> {
+        if !self.ready {
+            let (changes, name) = (self.changes.clone(), self.database.clone());
+            if self.engine.write_target(&name).is_err() {
+                let create = Change::CreateDatabase { name, policy: None };
+                let created = tokio::task::spawn_blocking(move || changes.make(&create));
+                created.await.map_err(|_| WriteError::Interrupted)??;
+            }
+            self.ready = true;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,43 @@
+//! The errors of writes, with InfluxDB's messages.
+
+use auth::Forbidden;
+use points::line_protocol::InvalidPrecision;
+use replication::FeedError;
+use storage::StorageError;
+
+/// The reason why a write was refused, fully or partially.
+#[derive(Debug, thiserror::Error)]
+pub enum WriteError {
+    #[error("database is required")]
+    DatabaseRequired,
+    #[error("{0}")]
+    Forbidden(#[from] Forbidden),
+    #[error("{0}")]
+    Precision(#[from] InvalidPrecision),
+    #[error(
+        "database {old:?} was renamed to {new:?}: write into that, or free the old name with DROP DATABASE and \
+         create it anew"
+    )]
+    OldName { old: String, new: String },
+    #[error("invalid consistency level")]
+    Consistency,
+    /// No line could be parsed.
+    #[error("{reason}")]
+    Parse { reason: String, refused: usize },
+    /// Some points were stored, others refused. `refused` counts all refused points, `dropped` only those that InfluxDB
+    /// counts.
+    #[error("partial write: {reason} dropped={dropped}")]
+    Partial {
+        reason: String,
+        dropped: usize,
+        refused: usize,
+    },
+    #[error("a request may hold {0} points (server.max_points_per_request); send it in parts")]
+    TooManyPoints(usize),
+    #[error("{0}")]
+    Storage(#[from] StorageError),
+    #[error("{0}")]
+    Feed(#[from] FeedError),
+    #[error("the write was interrupted; its outcome is unknown")]
+    Interrupted,
+}

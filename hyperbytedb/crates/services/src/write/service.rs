@@ -1,0 +1,402 @@
+//! Decodes line protocol and writes the points to the storage engine.
+
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll};
+use std::time::Instant;
+
+use auth::{Forbidden, Identity, may_write};
+use bytes::Bytes;
+use http_server::detach::Outlive;
+use http_server::layers::Guarded;
+use points::Batch;
+use points::columnar::{self, ColumnarError, ColumnarOptions};
+use points::line_protocol::{DecodeOptions, Decoded, Precision, decode_with_aliases};
+use replication::{Cluster, Level};
+use storage::{Engine, MeasurementNames, MigratedWrite, OldNames, Origin, WriteReport};
+use tokio::runtime::Handle;
+use tower::Service;
+use tracing::Instrument;
+
+use super::destination::Destination;
+use super::error::WriteError;
+use crate::monitor::{Statistics, metrics};
+use crate::subscriber::Subscriber;
+
+/// Bodies of at least this size are decoded on blocking threads, not on those that serve connections.
+const LARGE_BODY_BYTES: usize = 64 << 10;
+
+/// A write received over HTTP, with its body decompressed.
+#[derive(Debug, Clone)]
+pub struct WriteRequest {
+    pub identity: Identity,
+    /// The origin of the points. Those that an authenticated peer has already accepted are not replicated further.
+    pub origin: Origin,
+    /// The header [`PASSED`](crate::subscriber::PASSED): the servers that have already delivered this write to
+    /// subscribers.
+    pub passed: String,
+    pub database: String,
+    pub policy: Option<String>,
+    pub old_names: OldNames,
+    /// Set for points of the server that is being migrated.
+    pub migrated: Option<MigratedWrite>,
+    pub precision: Precision,
+    /// The number of nodes that must store the write.
+    pub level: Level,
+    pub format: BodyFormat,
+    pub body: Bytes,
+}
+
+/// The format of a body.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum BodyFormat {
+    #[default]
+    LineProtocol,
+    /// Columns in MessagePack.
+    Columns,
+    /// Points in MessagePack.
+    Rows,
+}
+
+impl Guarded for WriteRequest {
+    type Refusal = Forbidden;
+
+    fn check(&self) -> Result<(), Forbidden> {
+        may_write(&self.identity, &self.database)
+    }
+}
+
+/// InfluxDB's consistency levels.
+pub struct Consistency;
+
+impl Consistency {
+    /// The number of nodes that must store a write of this level before it is acknowledged.
+    ///
+    /// # Errors
+    /// When InfluxDB does not know the level.
+    pub fn check(level: &str) -> Result<Level, WriteError> {
+        match level.to_ascii_lowercase().as_str() {
+            "" => Ok(Level::Configured),
+            "any" | "one" => Ok(Level::One),
+            "quorum" => Ok(Level::Quorum),
+            "all" => Ok(Level::All),
+            _ => Err(WriteError::Consistency),
+        }
+    }
+}
+
+#[derive(Clone)]
+pub struct WriteService(Arc<Shared>);
+
+/// The state shared by all writes.
+struct Shared {
+    engine: Arc<Engine>,
+    /// `None` for a standalone node.
+    cluster: Option<Arc<Cluster>>,
+    points_max: usize,
+    unsigned: bool,
+    subscriber: Subscriber,
+    statistics: Arc<Statistics>,
+    /// Looked up by the first write, when a recorder is installed.
+    measured: OnceLock<metrics::Writes>,
+}
+
+impl WriteService {
+    /// `points_max` limits the points of one request (0 = no limit). `unsigned` accepts integers such as `42u`.
+    #[must_use]
+    pub fn new(
+        engine: Arc<Engine>,
+        cluster: Option<Arc<Cluster>>,
+        points_max: usize,
+        unsigned: bool,
+        (subscriber, statistics): (Subscriber, Arc<Statistics>),
+    ) -> Self {
+        Self(Arc::new(Shared {
+            engine,
+            cluster,
+            points_max: if points_max == 0 {
+                usize::MAX
+            } else {
+                points_max
+            },
+            unsigned,
+            subscriber,
+            statistics,
+            measured: OnceLock::new(),
+        }))
+    }
+
+    /// Returns true if clients may write unsigned integers.
+    #[must_use]
+    pub fn accepts_unsigned(&self) -> bool {
+        self.0.unsigned
+    }
+
+    /// Stores points that did not arrive as line protocol.
+    ///
+    /// # Errors
+    /// Like any other write. Points outside the retention policy cause a partial write.
+    pub async fn store(
+        &self,
+        identity: Identity,
+        mut destination: Destination,
+        batch: Batch,
+    ) -> Result<(), WriteError> {
+        let shared = self.0.clone();
+        // A separate task, so that a panic does not end a caller that stores many batches.
+        let stored = tokio::spawn(async move {
+            shared
+                .resolve(&identity, &mut destination, Origin::Local)
+                .await?;
+            let stored = shared
+                .engine_write(destination, batch, Origin::Local, "")
+                .await?;
+            if let Some(cluster) = &shared.cluster {
+                cluster
+                    .wait_for_nodes(stored.position, Level::Configured)
+                    .await?;
+            }
+            Ok::<_, WriteError>(stored)
+        });
+        let stored = stored.await.unwrap_or(Err(WriteError::Interrupted))?;
+        dropped_by(&stored, 0)
+    }
+}
+
+impl Shared {
+    /// Fetches the schema from the cluster if this node does not know the database or policy, since another node may
+    /// have created it.
+    async fn know(&self, database: &str, policy: Option<&str>) -> Result<(), WriteError> {
+        let Some(cluster) = &self.cluster else {
+            return Ok(());
+        };
+        cluster.wait_for_time().await;
+        cluster.wait_for_first_catch_up().await;
+        let is_known = self.engine.with_schema(|schema| {
+            let database = schema.write_target(database, self.engine.now_ns());
+            database.is_ok_and(|database| database.policy(policy).is_ok())
+        });
+        match is_known {
+            true => Ok(()),
+            false => Ok(cluster.catch_up().await?),
+        }
+    }
+
+    /// Authorizes a write by the current schema. Returns the renames that apply to its measurements.
+    async fn resolve(
+        &self,
+        identity: &Identity,
+        destination: &mut Destination,
+        origin: Origin,
+    ) -> Result<Option<MeasurementNames>, WriteError> {
+        if let Some(cluster) = self.cluster.as_ref().filter(|_| is_new(origin)) {
+            cluster.check_member()?;
+        }
+        self.know(&destination.database, destination.policy.as_deref())
+            .await?;
+        let now_ns = self.engine.now_ns();
+        self.engine.with_schema(|schema| {
+            destination.authorize(identity, schema, now_ns)?;
+            // A migration means the names that it gives.
+            let forwarding = destination.forwarding(schema, now_ns);
+            Ok(forwarding
+                .filter(|_| origin != Origin::Imported && destination.options.migrated.is_none()))
+        })
+    }
+
+    async fn engine_write(
+        &self,
+        destination: Destination,
+        batch: Batch,
+        origin: Origin,
+        passed: &str,
+    ) -> Result<WriteReport, WriteError> {
+        let Destination {
+            database,
+            policy,
+            options,
+        } = destination;
+        // Only the node that accepted a point delivers it. For a copy, that was the server that is being migrated.
+        let subscribed = match origin {
+            Origin::Local if options.migrated.is_none() => {
+                self.subscriber
+                    .subscribed(&database, policy.as_deref(), passed)
+            }
+            _ => None,
+        };
+        let stored = self
+            .engine
+            .write(storage::WriteRequest {
+                database,
+                policy,
+                batch,
+                origin,
+                returns_stored: subscribed.is_some(),
+                options,
+            })
+            .await;
+        match stored {
+            Ok(report) => {
+                if let (Some(target), Some(batch)) = (&subscribed, &report.stored) {
+                    self.subscriber.publish(target, batch, passed);
+                }
+                self.statistics.points_written.add(report.rows as u64);
+                self.statistics
+                    .points_dropped
+                    .add(report.dropped.all() as u64);
+                Ok(report)
+            }
+            Err(error) => {
+                self.statistics.writes_failed.add(1);
+                Err(error.into())
+            }
+        }
+    }
+
+    fn decode(
+        &self,
+        request: &WriteRequest,
+        forwarding: Option<&MeasurementNames>,
+    ) -> Result<Decoded, WriteError> {
+        let now_ns = self.engine.now_ns();
+        let aliases = |name: &str| forwarding?.forwarded(name, now_ns).map(str::to_string);
+        let default_time_ns = request.precision.truncate(now_ns);
+        let columnar = ColumnarOptions {
+            precision: request.precision,
+            default_time_ns,
+            max_points: self.points_max,
+            unsigned: self.unsigned || request.origin == Origin::Imported,
+        };
+        let batch = match request.format {
+            BodyFormat::LineProtocol => {
+                let options = DecodeOptions {
+                    precision: request.precision,
+                    default_time_ns,
+                    max_points: self.points_max,
+                    unsigned: self.unsigned || request.migrated.is_some(),
+                };
+                return Ok(decode_with_aliases(&request.body, &options, &aliases));
+            }
+            BodyFormat::Columns => columnar::decode(&request.body, &columnar),
+            BodyFormat::Rows => columnar::decode_rows(&request.body, &columnar, &aliases),
+        };
+        let batch = batch.map_err(|error| match error {
+            ColumnarError::TooManyPoints(most) => WriteError::TooManyPoints(most),
+            malformed => WriteError::Parse {
+                reason: malformed.to_string(),
+                refused: 1,
+            },
+        })?;
+        Ok(Decoded {
+            points: batch.rows(),
+            batch,
+            ..Decoded::default()
+        })
+    }
+
+    async fn write(&self, mut request: WriteRequest) -> Result<(), WriteError> {
+        self.statistics.write_bytes.add(request.body.len() as u64);
+        let database = std::mem::take(&mut request.database);
+        let mut destination = Destination::new(database, request.policy.take(), request.old_names);
+        destination.options.migrated = request.migrated;
+        let forwarding = self
+            .resolve(&request.identity, &mut destination, request.origin)
+            .await?;
+        let decode = || self.decode(&request, forwarding.as_ref());
+        let mut decoded = tracing::debug_span!("decode").in_scope(decode)?;
+        if decoded.too_many_points {
+            return Err(WriteError::TooManyPoints(self.points_max));
+        }
+        if decoded.points == 0 {
+            return match decoded.failed_lines {
+                0 => report(&decoded, None),
+                refused => Err(WriteError::Parse {
+                    reason: decoded.error_text().unwrap_or_default(),
+                    refused,
+                }),
+            };
+        }
+        let batch = std::mem::take(&mut decoded.batch);
+        let stored = self
+            .engine_write(destination, batch, request.origin, &request.passed)
+            .await?;
+        if let Some(cluster) = self.cluster.as_ref().filter(|_| is_new(request.origin)) {
+            cluster
+                .wait_for_nodes(stored.position, request.level)
+                .await?;
+        }
+        report(&decoded, Some(&stored))
+    }
+}
+
+/// Returns true if no node of the cluster has the points yet.
+fn is_new(origin: Origin) -> bool {
+    matches!(origin, Origin::Local | Origin::Imported)
+}
+
+/// InfluxDB's result for a write that was not refused as a whole. Points that could not be stored take precedence over
+/// lines that could not be parsed.
+fn report(decoded: &Decoded, stored: Option<&WriteReport>) -> Result<(), WriteError> {
+    let unread = decoded.failed_lines + decoded.dropped.points;
+    let refused = unread + stored.map_or(0, |report| report.dropped.all());
+    if decoded.dropped.points > 0 {
+        let stored = stored.map_or(0, |report| report.dropped.points);
+        return Err(WriteError::Partial {
+            reason: decoded.dropped.reason.clone().unwrap_or_default(),
+            dropped: decoded.dropped.points + stored,
+            refused,
+        });
+    }
+    if let Some(report) = stored {
+        dropped_by(report, unread)?;
+    }
+    if decoded.failed_lines > 0 {
+        return Err(WriteError::Partial {
+            reason: decoded.error_text().unwrap_or_default(),
+            dropped: 0,
+            refused,
+        });
+    }
+    Ok(())
+}
+
+/// The result for points that the engine dropped. `unread` counts the lines that never reached the engine.
+fn dropped_by(report: &WriteReport, unread: usize) -> Result<(), WriteError> {
+    match report.dropped.told() {
+        None => Ok(()),
+        Some((reason, dropped)) => Err(WriteError::Partial {
+            reason: reason.to_string(),
+            dropped,
+            refused: unread + report.dropped.all(),
+        }),
+    }
+}
+
+impl Service<WriteRequest> for WriteService {
+    type Response = ();
+    type Error = WriteError;
+    /// The write continues when its client disconnects.
+    type Future = Outlive<Result<(), WriteError>>;
+
+    fn poll_ready(&mut self, _context: &mut Context<'_>) -> Poll<Result<(), WriteError>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: WriteRequest) -> Self::Future {
+        let shared = self.0.clone();
+        let (bytes, started) = (request.body.len(), Instant::now());
+        let span = tracing::debug_span!("write", bytes);
+        Outlive::new(async move {
+            let written = if bytes >= LARGE_BODY_BYTES {
+                let (runtime, shared) = (Handle::current(), shared.clone());
+                let write = async move { shared.write(request).await }.instrument(span);
+                let written = tokio::task::spawn_blocking(move || runtime.block_on(write));
+                written.await.unwrap_or(Err(WriteError::Interrupted))
+            } else {
+                shared.write(request).instrument(span).await
+            };
+            let measured = shared.measured.get_or_init(metrics::Writes::find);
+            measured.ended(bytes, started.elapsed());
+            written
+        })
+    }
+}

@@ -1,0 +1,308 @@
+//! `/cluster/…` and `/internal/drain`: the cluster's interface for operators.
+
+use hyper::StatusCode;
+use proto::v1::change_members_request::Change;
+use proto::v1::{
+    ChangeMembersRequest, CompareRequest, Comparison, DrainRequest, ListedMember, MembersRequest,
+    NodeState, PeerStatus, RaftRole, StatusResponse, TableId,
+};
+use replication::{Cluster, FeedError};
+use serde_json::{Value, json};
+use storage::{Database, Schema, TableName};
+
+use crate::http::common::error::HttpError;
+use crate::http::common::request::Received;
+use crate::http::common::response::{Answer, json};
+use crate::http::route_table::Operation;
+
+/// Executes an operation.
+///
+/// # Errors
+/// When there is no cluster (404), the body is invalid, or the cluster refuses.
+pub async fn handle(
+    operation: Operation,
+    cluster: Option<&Cluster>,
+    request: &mut Received,
+) -> Result<Answer, HttpError> {
+    let cluster = cluster.ok_or(HttpError::NotFound)?;
+    let body = match operation {
+        Operation::Metrics => metrics(cluster).await,
+        Operation::Nodes => nodes(cluster).await?,
+        Operation::Leader => leader(cluster).await?,
+        Operation::Replicas => replicas(cluster, request).await?,
+        Operation::AddNode => add_node(cluster, request).await?,
+        Operation::RemoveNode => remove_node(cluster, request).await?,
+        Operation::Drain => {
+            let answer = cluster.replicator.clone().drain(DrainRequest {}).await;
+            let answer = answer
+                .map_err(|status| cluster.error_of(status))?
+                .into_inner();
+            let body = json!({ "remaining": answer.remaining });
+            return Ok(json(StatusCode::ACCEPTED, &body));
+        }
+    };
+    Ok(json(StatusCode::OK, &body))
+}
+
+/// The name of a state.
+fn state_name(state: i32) -> &'static str {
+    match NodeState::try_from(state).unwrap_or_default() {
+        NodeState::Unspecified | NodeState::Joining => "joining",
+        NodeState::Syncing => "syncing",
+        NodeState::Active => "active",
+        NodeState::Disconnected => "disconnected",
+        NodeState::Draining => "draining",
+        NodeState::Leaving => "leaving",
+    }
+}
+
+fn raft_name(role: i32) -> &'static str {
+    match RaftRole::try_from(role).unwrap_or_default() {
+        RaftRole::None => "none",
+        RaftRole::Learner => "learner",
+        RaftRole::Voter => "voter",
+    }
+}
+
+/// The other nodes as seen by this one, with their replication progress. If the replicator does not answer, the
+/// response says so.
+async fn metrics(cluster: &Cluster) -> Value {
+    let status = cluster.status().await;
+    let (status, replicator) = match status {
+        Ok(status) => (status, "up"),
+        Err(error) => {
+            tracing::debug!(%error, "the replicator does not answer");
+            (StatusResponse::default(), "down")
+        }
+    };
+    let peers: Vec<Value> = status.peers.iter().map(peer).collect();
+    json!({
+        "mode": "master-master",
+        "node_id": cluster.config.node_id,
+        "node_addr": cluster.config.cluster_addr,
+        "state": match replicator {
+            "up" => state_name(status.state),
+            _ => "disconnected",
+        },
+        "replicator": replicator,
+        "membership_version": status.membership_index,
+        "schema_index": cluster.engine.applied().schema_index,
+        "clock_offset_ms": status.clock_offset_ms,
+        "degraded": status.degraded,
+        "peer_count": peers.len(),
+        "peers": peers,
+    })
+}
+
+fn peer(peer: &PeerStatus) -> Value {
+    json!({
+        "node_id": peer.node_id,
+        "addr": peer.cluster_addr,
+        "state": state_name(peer.state),
+        "lag_entries": peer.lag_entries,
+        "lag_bytes": peer.lag_bytes,
+        "lag_seconds": peer.lag_seconds,
+        "hint_bytes": peer.hint_bytes,
+        "hint_age_seconds": peer.hint_age_seconds,
+        "clock_offset_ms": peer.clock_offset_ms,
+        "error": peer.error,
+    })
+}
+
+/// The nodes known to the replicator. If it does not answer, only this node is listed, so that others can learn the
+/// replicator's address.
+async fn nodes(cluster: &Cluster) -> Result<Value, FeedError> {
+    let answer = cluster.replicator.clone().members(MembersRequest {}).await;
+    let answer = match answer.map_err(|status| cluster.error_of(status)) {
+        Ok(answer) => answer.into_inner(),
+        Err(FeedError::ReplicatorDown { .. }) => {
+            let own = json!({
+                "node_id": cluster.config.node_id,
+                "addr": cluster.config.cluster_addr,
+                "replicator_addr": cluster.config.replicator_address(),
+                "state": state_name(NodeState::Disconnected.into()),
+                "self": true,
+                "last_heartbeat": 0,
+                "raft": raft_name(RaftRole::None.into()),
+                "db_id": format!("{:016x}", cluster.engine.identity().db_id),
+            });
+            return Ok(json!({ "replicator": "down", "nodes": [own] }));
+        }
+        Err(error) => return Err(error),
+    };
+    let nodes: Vec<Value> = answer
+        .nodes
+        .iter()
+        .map(|node| {
+            json!({
+                "node_id": node.node_id,
+                "addr": node.cluster_addr,
+                "replicator_addr": node.replicator_addr,
+                "state": state_name(node.state),
+                "self": node.cluster_addr == cluster.config.cluster_addr,
+                "last_heartbeat": node.last_heartbeat_ms,
+                "raft": raft_name(node.raft),
+                "db_id": format!("{:016x}", node.db_id),
+            })
+        })
+        .collect();
+    Ok(json!({ "nodes": nodes }))
+}
+
+/// Checks whether the other nodes have the same data. `database` limits the check to one database; `flush=true`
+/// includes points in memory.
+async fn replicas(cluster: &Cluster, request: &Received) -> Result<Value, FeedError> {
+    let parameters = &request.parameters;
+    let name = parameters.get("database").unwrap_or_default();
+    let stored = |schema: &Schema| {
+        schema
+            .database(name)
+            .map_or(name, Database::stored_name)
+            .to_string()
+    };
+    let asked = CompareRequest {
+        database: cluster.engine.with_schema(stored),
+        flush: parameters.get("flush") == Some("true"),
+    };
+    let answer = cluster.replicator.clone().compare(asked).await;
+    let answer = answer
+        .map_err(|status| cluster.error_of(status))?
+        .into_inner();
+    let peers: Vec<Value> = cluster.engine.with_schema(|schema| {
+        answer
+            .peers
+            .iter()
+            .map(|peer| comparison(peer, schema))
+            .collect()
+    });
+    Ok(json!({ "schema_index": answer.schema_index, "peers": peers }))
+}
+
+/// The name by which users know a table; nodes compare tables by their stored names.
+fn current_name(id: TableId, schema: &Schema) -> TableName {
+    let stored = TableName {
+        database: id.database,
+        policy: id.policy,
+        measurement: id.measurement,
+    };
+    match schema.stored_database(&stored.database) {
+        Some(database) => database.current_name_of(&stored),
+        None => stored,
+    }
+}
+
+fn comparison(peer: &Comparison, schema: &Schema) -> Value {
+    let days = peer.differing.iter().map(|day| {
+        let id = current_name(day.id.clone().unwrap_or_default(), schema);
+        let date = chrono::DateTime::from_timestamp(day.day.saturating_mul(86_400), 0);
+        json!({
+            "database": id.database,
+            "policy": id.policy,
+            "measurement": id.measurement,
+            "day": date.map(|date| date.format("%Y-%m-%d").to_string()),
+            "values_here": day.values_here,
+            "values_there": day.values_there,
+        })
+    });
+    let differing: Vec<Value> = days.collect();
+    let state = match (peer.error.is_empty(), differing.is_empty()) {
+        (false, _) => "unknown",
+        (true, false) => "differs",
+        (true, true) => "equal",
+    };
+    let session = peer.last_session.clone().unwrap_or_default();
+    json!({
+        "node_id": peer.node_id,
+        "addr": peer.cluster_addr,
+        "state": state,
+        "error": peer.error,
+        "measurements": peer.tables,
+        "busy_hours": peer.busy_hours,
+        "differing": differing,
+        "last_session": {
+            "at_ms": session.at_ms,
+            "took_ms": session.took_ms,
+            "rows": session.rows,
+            "was_equal": session.was_equal,
+            "error": session.error,
+        },
+    })
+}
+
+async fn leader(cluster: &Cluster) -> Result<Value, FeedError> {
+    let status = cluster.status().await?;
+    let leader_id = (status.leader_node_id != 0).then_some(status.leader_node_id);
+    let leader_addr = (!status.leader_addr.is_empty()).then_some(&status.leader_addr);
+    Ok(json!({
+        "leader_id": leader_id,
+        "leader_addr": leader_addr,
+        "this_node_id": cluster.config.node_id,
+        "is_leader": leader_id == Some(cluster.config.node_id),
+        "term": status.term,
+    }))
+}
+
+/// Parses a body as JSON.
+async fn body_of(request: &mut Received) -> Result<Value, HttpError> {
+    let body = request.plain_body().await?;
+    serde_json::from_slice(&body).map_err(|error| HttpError::Body(format!("no JSON: {error}")))
+}
+
+fn node_id(body: &Value) -> Result<u32, HttpError> {
+    let given = body["node_id"]
+        .as_u64()
+        .and_then(|id| u32::try_from(id).ok());
+    given.ok_or_else(|| HttpError::Body("node_id: a number is wanted".to_string()))
+}
+
+async fn change_members(
+    cluster: &Cluster,
+    request: ChangeMembersRequest,
+) -> Result<proto::v1::ChangeMembersResponse, FeedError> {
+    let answer = cluster.replicator.clone().change_members(request).await;
+    Ok(answer
+        .map_err(|status| cluster.error_of(status))?
+        .into_inner())
+}
+
+async fn add_node(cluster: &Cluster, request: &mut Received) -> Result<Value, HttpError> {
+    let body = body_of(request).await?;
+    let node_id = node_id(&body)?;
+    let addr = body["addr"].as_str().unwrap_or_default().to_string();
+    if addr.is_empty() {
+        return Err(HttpError::Body("addr: host:port is wanted".to_string()));
+    }
+    let member = ListedMember {
+        node_id,
+        cluster_addr: addr.clone(),
+    };
+    let request = ChangeMembersRequest {
+        change: Some(Change::Add(member)),
+        ..ChangeMembersRequest::default()
+    };
+    let answer = change_members(cluster, request).await?;
+    Ok(json!({
+        "node_id": node_id,
+        "addr": addr,
+        "added_as_learner": !answer.was_member,
+        "promoted_to_voter": answer.remaining_voters.contains(&node_id),
+        "leader_id": answer.leader_node_id,
+        "heard": answer.is_heard,
+    }))
+}
+
+async fn remove_node(cluster: &Cluster, request: &mut Received) -> Result<Value, HttpError> {
+    let body = body_of(request).await?;
+    let node_id = node_id(&body)?;
+    let request = ChangeMembersRequest {
+        change: Some(Change::Remove(node_id)),
+        remove_addr: body["addr"].as_str().unwrap_or_default().to_string(),
+    };
+    let answer = change_members(cluster, request).await?;
+    Ok(json!({
+        "node_id": node_id,
+        "removed_from_voters": answer.was_member,
+        "leader_id": answer.leader_node_id,
+        "remaining_voters": answer.remaining_voters,
+    }))
+}

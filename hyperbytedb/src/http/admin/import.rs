@@ -1,0 +1,122 @@
+//! `/api/v1/import`: writes a file that a browser has sent, with the code of `hyperbytedb import`.
+
+use bytes::Bytes;
+use http_server::layers::Authorize;
+use hyper::StatusCode;
+use import::{Answer as Decision, OPTIONS, Upload};
+use points::line_protocol::Precision;
+use serde_json::json;
+use services::write::{BodyFormat, WriteRequest, WriteService, check_current_name};
+use storage::{Engine, OldNames, Origin};
+use tokio::runtime::Handle;
+use tower::{Service, ServiceExt};
+
+use crate::http::common::error::HttpError;
+use crate::http::common::request::{Parameters, Received};
+use crate::http::common::response::{Answer, json};
+use crate::http::v1::write;
+
+/// `POST /api/v1/import?db=…`.
+///
+/// # Errors
+/// When the user may not write, the database does not exist, or the file is none that can be imported.
+pub async fn handle(
+    service: Authorize<WriteService>,
+    request: &mut Received,
+    engine: &Engine,
+) -> Result<Answer, HttpError> {
+    let (target, _, level) = write::check(&request.parameters, &request.identity, engine)?;
+    check_current_name(
+        request.parameters.get("db").unwrap_or_default(),
+        &target.database,
+    )?;
+    check_names(&request.parameters)?;
+    let is_dry_run = request.parameters.flag("dry_run")?;
+    let file = request.plain_file().await?;
+    let options = OPTIONS.iter().filter_map(|name| {
+        let given = request.parameters.get(&name.replace('-', "_"));
+        Some(((*name).to_string(), given?.to_string()))
+    });
+    let upload = Upload {
+        name: request
+            .parameters
+            .get("file_name")
+            .unwrap_or_default()
+            .to_string(),
+        content: file,
+        options: options.collect(),
+    };
+    let template = WriteRequest {
+        migrated: None,
+        identity: request.identity.clone(),
+        origin: Origin::Local,
+        passed: String::new(),
+        database: target.database,
+        policy: target.policy,
+        old_names: OldNames::Reject,
+        precision: Precision::Nanosecond,
+        level,
+        format: BodyFormat::LineProtocol,
+        body: Bytes::new(),
+    };
+    let runtime = Handle::current();
+    let uploaded = tokio::task::spawn_blocking(move || {
+        if is_dry_run {
+            return upload.preview();
+        }
+        upload.write(&mut |precision, lines| {
+            let request = WriteRequest {
+                precision: Precision::parse(precision).unwrap_or(template.precision),
+                body: lines.clone(),
+                ..template.clone()
+            };
+            runtime.block_on(store(service.clone(), request))
+        })
+    });
+    let uploaded = uploaded.await.map_err(|_| HttpError::Broken)?;
+    let uploaded = uploaded.map_err(|error| HttpError::Body(error.to_string()))?;
+    Ok(json(StatusCode::OK, &json!(uploaded)))
+}
+
+/// A misspelt `dry_run` or `timezone` would store points that are hard to remove.
+fn check_names(parameters: &Parameters) -> Result<(), HttpError> {
+    const OTHERS: [&str; 8] = [
+        "db",
+        "rp",
+        "u",
+        "p",
+        "consistency",
+        "pretty",
+        "dry_run",
+        "file_name",
+    ];
+    let is_known = |name: &str| {
+        OTHERS.contains(&name)
+            || OPTIONS
+                .iter()
+                .any(|option| option.replace('-', "_") == name)
+    };
+    match parameters.names().find(|name| !is_known(name)) {
+        Some(name) => Err(HttpError::Parameter(format!("unknown parameter {name:?}"))),
+        None => Ok(()),
+    }
+}
+
+async fn store(mut service: Authorize<WriteService>, request: WriteRequest) -> Decision {
+    let stored = match service.ready().await {
+        Ok(service) => service.call(request).await,
+        Err(error) => Err(error),
+    };
+    match stored.map_err(HttpError::from) {
+        Ok(_) => Decision {
+            status: StatusCode::NO_CONTENT.as_u16(),
+            told: String::new(),
+            refused: None,
+        },
+        Err(error) => Decision {
+            status: error.status().as_u16(),
+            told: error.to_string(),
+            refused: error.refused_lines(),
+        },
+    }
+}

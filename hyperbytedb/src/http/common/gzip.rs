@@ -1,0 +1,94 @@
+//! Decompresses request bodies within a size limit.
+
+use std::io::Read;
+
+use bytes::Bytes;
+use flate2::read::MultiGzDecoder;
+use http_server::layers::BodyMemory;
+
+use super::error::HttpError;
+
+/// The length of a gzip header without optional fields.
+const GZIP_HEADER_BYTES: usize = 10;
+/// Go's error for truncated data.
+const UNEXPECTED_EOF: &str = "unexpected EOF";
+
+/// The number of bytes to inflate between two checks of the memory budget.
+const INFLATED_BYTES: usize = 256 << 10;
+
+/// Inflates a gzip body to at most `limit` bytes, which count towards the memory budget of all bodies. An empty body
+/// stays empty, because some clients label it as gzip, too.
+///
+/// # Errors
+/// When the body is not gzip, inflates beyond the limit, or the memory budget is exhausted.
+pub fn inflate(
+    body: &Bytes,
+    limit: usize,
+    memory: Option<&BodyMemory>,
+) -> Result<Bytes, HttpError> {
+    if body.is_empty() {
+        return Ok(Bytes::new());
+    }
+    if body.len() < GZIP_HEADER_BYTES {
+        return Err(HttpError::Body(UNEXPECTED_EOF.to_string()));
+    }
+    if !body.starts_with(&[0x1f, 0x8b, 8]) {
+        return Err(HttpError::Body("gzip: invalid header".to_string()));
+    }
+    let mut plain = Vec::with_capacity(body.len().saturating_mul(4).min(INFLATED_BYTES));
+    let mut held = memory.map(BodyMemory::nothing);
+    let mut decoder = MultiGzDecoder::new(body.as_ref());
+    loop {
+        let room = (limit - plain.len()).saturating_add(1).min(INFLATED_BYTES);
+        let part = decoder.by_ref().take(room as u64).read_to_end(&mut plain);
+        let inflated = part.map_err(|error| {
+            HttpError::Body(match error.kind() {
+                std::io::ErrorKind::UnexpectedEof => UNEXPECTED_EOF.to_string(),
+                _ => format!("gzip: {error}"),
+            })
+        })?;
+        if plain.len() > limit {
+            return Err(HttpError::BodyTooLarge);
+        }
+        if let Some(held) = &mut held {
+            held.grow(plain.len())?;
+        }
+        if inflated < room {
+            break;
+        }
+    }
+    let plain = Bytes::from(plain);
+    Ok(match held {
+        Some(held) => held.keep(plain),
+        None => plain,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use flate2::Compression;
+    use flate2::write::GzEncoder;
+    use std::io::Write;
+
+    fn gzip(text: &[u8]) -> Bytes {
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+        encoder.write_all(text).unwrap();
+        Bytes::from(encoder.finish().unwrap())
+    }
+
+    #[test]
+    fn gzip_is_inflated_within_the_limit_only() {
+        let packed = gzip(&vec![b'x'; 100_000]);
+        assert_eq!(inflate(&packed, 100_000, None).unwrap().len(), 100_000);
+        assert!(matches!(
+            inflate(&packed, 99_999, None),
+            Err(HttpError::BodyTooLarge)
+        ));
+        assert!(matches!(
+            inflate(&Bytes::from("cpu v=1"), 10, None),
+            Err(HttpError::Body(_))
+        ));
+        assert!(inflate(&Bytes::new(), 10, None).unwrap().is_empty());
+    }
+}

@@ -1,0 +1,292 @@
+//! The contents of a request: its body, and its parameters from the URL and from a form body.
+
+use auth::Identity;
+use bytes::Bytes;
+use http_server::layers::{BodyMemory, Replicated, RequestId, query_of};
+use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap};
+use hyper::http::request::Parts;
+use hyper::{Method, Request, Uri};
+
+use super::error::HttpError;
+use super::gzip::inflate;
+
+/// Bodies of at least this size are inflated on blocking threads, not on those that serve connections.
+const LARGE_BYTES: usize = 16 << 10;
+
+/// The first bytes of a gzip file.
+const GZIP: &[u8] = &[0x1f, 0x8b];
+
+/// The identity and the URL parameters of an admitted request.
+#[derive(Debug, Clone)]
+pub struct Admitted {
+    pub identity: Identity,
+    pub parameters: Parameters,
+}
+
+/// A request with its identity.
+pub struct Received {
+    pub method: Method,
+    pub uri: Uri,
+    pub headers: HeaderMap,
+    pub parameters: Parameters,
+    /// The identity of the sender.
+    pub identity: Identity,
+    /// The request id in logs.
+    pub id: Option<RequestId>,
+    /// An authenticated peer has already accepted this data.
+    pub replicated: bool,
+    body: Bytes,
+    plain_bytes_max: usize,
+    /// The memory budget of all bodies.
+    memory: Option<BodyMemory>,
+}
+
+impl Received {
+    /// Splits an [`Admitted`] request into its parts. Its body may have at most `plain_bytes_max` bytes after
+    /// decompression.
+    pub fn new(request: Request<Bytes>, plain_bytes_max: usize) -> Self {
+        let (mut head, body) = request.into_parts();
+        let admitted = head.extensions.remove().unwrap_or_else(|| Admitted {
+            identity: Identity::default(),
+            parameters: Parameters::of(&head),
+        });
+        Self {
+            parameters: admitted.parameters,
+            identity: admitted.identity,
+            id: head.extensions.get::<RequestId>().cloned(),
+            replicated: head.extensions.get::<Replicated>().is_some(),
+            method: head.method,
+            uri: head.uri,
+            headers: head.headers,
+            memory: head.extensions.get::<BodyMemory>().cloned(),
+            body,
+            plain_bytes_max,
+        }
+    }
+
+    /// Returns true if a parameter is `true`.
+    pub fn asks(&self, name: &str) -> bool {
+        self.parameters.get(name) == Some("true")
+    }
+
+    /// Returns the body as it was sent, or an empty one on later calls.
+    pub fn body(&mut self) -> Bytes {
+        std::mem::take(&mut self.body)
+    }
+
+    /// Returns the body, decompressed if the client labels it as gzip.
+    ///
+    /// # Errors
+    /// When the body has another encoding, is not valid gzip, inflates beyond the limit, or the memory budget is
+    /// exhausted.
+    pub async fn plain_body(&mut self) -> Result<Bytes, HttpError> {
+        let is_packed = is_gzip(&self.headers)?;
+        self.plain(is_packed).await
+    }
+
+    /// Like [`Received::plain_body`], but also recognizes gzip by its content, because browsers send files as they are.
+    ///
+    /// # Errors
+    /// Like [`Received::plain_body`].
+    pub async fn plain_file(&mut self) -> Result<Bytes, HttpError> {
+        let is_packed = is_gzip(&self.headers)? || self.body.starts_with(GZIP);
+        self.plain(is_packed).await
+    }
+
+    async fn plain(&mut self, is_packed: bool) -> Result<Bytes, HttpError> {
+        let body = self.body();
+        if !is_packed {
+            return Ok(body);
+        }
+        let (limit, memory) = (self.plain_bytes_max, self.memory.clone());
+        if body.len() < LARGE_BYTES {
+            return inflate(&body, limit, memory.as_ref());
+        }
+        let inflated = tokio::task::spawn_blocking(move || inflate(&body, limit, memory.as_ref()));
+        inflated.await.unwrap_or(Err(HttpError::Broken))
+    }
+
+    /// The maximum size of a body after decompression, in bytes.
+    pub fn plain_bytes_max(&self) -> usize {
+        self.plain_bytes_max
+    }
+}
+
+/// Returns true if a body is gzip. Other encodings are refused, because the body would be misread.
+fn is_gzip(headers: &HeaderMap) -> Result<bool, HttpError> {
+    let mut is_gzip = false;
+    for value in headers.get_all(CONTENT_ENCODING) {
+        let text = String::from_utf8_lossy(value.as_bytes()).to_ascii_lowercase();
+        for encoding in text.split(',').map(str::trim) {
+            match encoding {
+                "" | "identity" => {}
+                "gzip" | "x-gzip" if !is_gzip => is_gzip = true,
+                _ => return Err(HttpError::ContentEncoding(text)),
+            }
+        }
+    }
+    Ok(is_gzip)
+}
+
+/// Parameters by name. Those of the form body precede those of the URL, and the first non-empty value of a name counts.
+#[derive(Debug, Clone, Default)]
+pub struct Parameters(Vec<(String, String)>);
+
+impl Parameters {
+    /// The parameters in a request's URL.
+    #[must_use]
+    pub fn of(request: &Parts) -> Self {
+        Self::of_url(query_of(&request.uri, &request.extensions))
+    }
+
+    /// The parameters in a query string.
+    #[must_use]
+    pub fn of_url(query: &str) -> Self {
+        let pairs = url::form_urlencoded::parse(query.as_bytes());
+        Self(pairs.into_owned().collect())
+    }
+
+    /// Adds the parameters of a form body, which override those of the URL.
+    ///
+    /// # Errors
+    /// When a multipart body is invalid.
+    pub fn add_form(&mut self, headers: &HeaderMap, body: &Bytes) -> Result<(), HttpError> {
+        let content_type = headers
+            .get(CONTENT_TYPE)
+            .and_then(|value| value.to_str().ok())
+            .unwrap_or_default();
+        if content_type.starts_with("application/x-www-form-urlencoded") {
+            let form = url::form_urlencoded::parse(body).into_owned();
+            // Clients send empty values for unset parameters.
+            let form: Vec<_> = form.filter(|(_, value)| !value.is_empty()).collect();
+            self.0.splice(0..0, form);
+        } else if let Some(boundary) = boundary_of(content_type) {
+            let parts = parts_of(body, boundary)?;
+            self.0.splice(0..0, parts);
+        }
+        Ok(())
+    }
+
+    /// The value of a parameter, unless it is missing or empty.
+    #[must_use]
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.0
+            .iter()
+            .find(|(key, value)| key == name && !value.is_empty())
+            .map(|(_, value)| value.as_str())
+    }
+
+    /// Returns true if any value of a parameter is `true`, so that a form cannot undo what a proxy has added to the URL.
+    ///
+    /// # Errors
+    /// When a value is neither `true` nor `false`.
+    pub fn flag(&self, name: &str) -> Result<bool, HttpError> {
+        self.all(name).try_fold(false, |is_set, value| match value {
+            "true" => Ok(true),
+            "false" => Ok(is_set),
+            _ => Err(HttpError::Parameter(format!(
+                "{name} must be true or false, not {value:?}"
+            ))),
+        })
+    }
+
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|(name, _)| name.as_str())
+    }
+
+    /// All values of a parameter, including empty ones in the URL.
+    pub fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+        let pairs = self.0.iter().filter(move |(key, _)| key == name);
+        pairs.map(|(_, value)| value.as_str())
+    }
+}
+
+fn boundary_of(content_type: &str) -> Option<&str> {
+    let rest = content_type.strip_prefix("multipart/form-data")?;
+    let boundary = rest
+        .split(';')
+        .find_map(|part| part.trim().strip_prefix("boundary="))?;
+    Some(boundary.trim_matches('"'))
+}
+
+/// The parts of a multipart body by name.
+fn parts_of(body: &[u8], boundary: &str) -> Result<Vec<(String, String)>, HttpError> {
+    let text = std::str::from_utf8(body)
+        .map_err(|_| HttpError::Body("a multipart body must be UTF-8".to_string()))?;
+    let delimiter = format!("--{boundary}");
+    let mut parts = Vec::new();
+    for part in text.split(delimiter.as_str()).skip(1) {
+        let Some((head, content)) = part.split_once("\r\n\r\n") else {
+            continue;
+        };
+        let name = head
+            .split(';')
+            .find_map(|item| item.trim().strip_prefix("name="))
+            .map(|name| name.split('\r').next().unwrap_or(name).trim_matches('"'));
+        if let Some(name) = name {
+            let content = content.strip_suffix("\r\n").unwrap_or(content);
+            parts.push((name.to_string(), content.to_string()));
+        }
+    }
+    Ok(parts)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_body_is_gzip_or_plain() {
+        let of = |values: &[&'static str]| {
+            let mut headers = HeaderMap::new();
+            for value in values {
+                headers.append(CONTENT_ENCODING, value.parse().unwrap());
+            }
+            is_gzip(&headers).map_err(|error| error.status().as_u16())
+        };
+        for plain in [&[][..], &[""], &["identity"]] {
+            assert_eq!(of(plain), Ok(false));
+        }
+        for gzip in [["gzip"], ["GZip"], ["x-gzip"], ["identity, gzip"]] {
+            assert_eq!(of(&gzip), Ok(true));
+        }
+        for other in [
+            &["snappy"][..],
+            &["zstd"],
+            &["lz4"],
+            &["gzip, gzip"],
+            &["gzip", "br"],
+        ] {
+            assert_eq!(of(other), Err(415));
+        }
+    }
+
+    #[test]
+    fn form_values_win_and_empty_ones_do_not_count() {
+        let mut headers = HeaderMap::new();
+        headers.insert(
+            CONTENT_TYPE,
+            "application/x-www-form-urlencoded".parse().unwrap(),
+        );
+        let mut parameters = Parameters::of_url("db=a&epoch=ms&rp=&q=x%20y");
+        parameters
+            .add_form(&headers, &Bytes::from("q=SELECT+1&db="))
+            .unwrap();
+        assert_eq!(parameters.get("q"), Some("SELECT 1"));
+        assert_eq!(parameters.get("db"), Some("a"));
+        assert_eq!(parameters.get("rp"), None);
+    }
+
+    #[test]
+    fn a_multipart_file_is_the_query() {
+        let mut headers = HeaderMap::new();
+        headers.insert(
+            CONTENT_TYPE,
+            "multipart/form-data; boundary=XX".parse().unwrap(),
+        );
+        let body = "--XX\r\nContent-Disposition: form-data; name=\"q\"; filename=\"f\"\r\nContent-Type: text/plain\r\n\r\nSHOW DATABASES\r\n--XX--\r\n";
+        let mut parameters = Parameters::default();
+        parameters.add_form(&headers, &Bytes::from(body)).unwrap();
+        assert_eq!(parameters.get("q"), Some("SHOW DATABASES"));
+    }
+}

@@ -1,0 +1,103 @@
+//! The target of a request: a database and one of its policies.
+
+use auth::{Identity, may_write};
+use services::write::WriteError;
+use storage::Engine;
+
+use super::error::HttpError;
+use super::request::Parameters;
+
+/// A database and, if the request names one, a policy.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Target {
+    pub database: String,
+    pub policy: Option<String>,
+}
+
+impl Target {
+    /// Parses the parameters `db` and `rp` of InfluxDB 1.x.
+    ///
+    /// # Errors
+    /// When `db` is missing.
+    pub fn of_database(parameters: &Parameters) -> Result<Self, HttpError> {
+        let database = parameters.get("db").ok_or(WriteError::DatabaseRequired)?;
+        Ok(Self {
+            database: database.to_string(),
+            policy: parameters.get("rp").map(str::to_string),
+        })
+    }
+
+    /// Parses the parameter `bucket` of InfluxDB 2.x: `database` or `database/policy`.
+    ///
+    /// # Errors
+    /// When it contains no database.
+    pub fn of_bucket(parameters: &Parameters) -> Result<Self, HttpError> {
+        Self::of_bucket_name(parameters.get("bucket").unwrap_or_default())
+    }
+
+    /// Like [`Target::of_bucket`], but takes the name itself.
+    ///
+    /// # Errors
+    /// Like [`Target::of_bucket`].
+    pub fn of_bucket_name(bucket: &str) -> Result<Self, HttpError> {
+        let (database, policy) = match bucket.split_once('/') {
+            Some(("", _)) => {
+                return Err(HttpError::Bucket(format!(
+                    "bucket name {bucket:?} is in db/rp form but has an empty database"
+                )));
+            }
+            Some((database, policy)) => (database, policy),
+            None if bucket.is_empty() => {
+                return Err(HttpError::Bucket(format!(
+                    "bucket name {bucket:?} is missing a slash; not in \"database/retention-policy\" format"
+                )));
+            }
+            None => (bucket, ""),
+        };
+        Ok(Self {
+            database: database.to_string(),
+            policy: (!policy.is_empty()).then(|| policy.to_string()),
+        })
+    }
+
+    /// Checks that a user may write to the target, and replaces the old name of a database by its current one.
+    ///
+    /// # Errors
+    /// When the user lacks the privilege, or the database does not exist.
+    pub fn for_write(self, identity: &Identity, engine: &Engine) -> Result<Self, HttpError> {
+        match engine.write_target(&self.database) {
+            Ok(database) if identity.writes(&database) => Ok(Self { database, ..self }),
+            found => {
+                // Checked first, so that users without the privilege cannot find out whether a database exists. It
+                // passes for an old name only if the request began before the rename.
+                may_write(identity, &self.database)?;
+                found.map_err(WriteError::Storage)?;
+                Ok(self)
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bucket_is_a_database_with_or_without_a_policy() {
+        let of = |name: &str| Target::of_bucket_name(name).map(|t| (t.database, t.policy));
+        let pair = |database: &str, policy: Option<&str>| {
+            (database.to_string(), policy.map(str::to_string))
+        };
+        assert_eq!(of("db").unwrap(), pair("db", None));
+        assert_eq!(of("db/").unwrap(), pair("db", None));
+        assert_eq!(of("db/week").unwrap(), pair("db", Some("week")));
+        assert_eq!(of("db/a/b").unwrap(), pair("db", Some("a/b")));
+        assert!(of("").unwrap_err().to_string().contains("missing a slash"));
+        assert!(
+            of("/rp")
+                .unwrap_err()
+                .to_string()
+                .contains("empty database")
+        );
+    }
+}

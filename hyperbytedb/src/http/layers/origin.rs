@@ -1,0 +1,52 @@
+//! Connects the check of web origins to the routes and users of this node.
+
+use std::sync::Arc;
+
+use config::Config;
+use http_server::layers::{OriginError, OriginGuard};
+use hyper::header::ORIGIN;
+use hyper::{Method, Request};
+use storage::{Engine, Schema};
+
+use crate::http::common::error::HttpError;
+use crate::http::common::format::Format;
+use crate::http::common::response::{Answer, AnswerBody};
+use crate::http::route_table::{self, Action};
+
+/// Exempts the console's page from the check, and all routes of a node that credentials protect.
+pub struct HttpOriginGuard {
+    engine: Arc<Engine>,
+    /// Authentication is on, and the operator has not restricted the origins in addition.
+    relies_on_credentials: bool,
+}
+
+impl HttpOriginGuard {
+    #[must_use]
+    pub fn new(config: &Config, engine: Arc<Engine>) -> Self {
+        Self {
+            engine,
+            relies_on_credentials: config.auth.enabled && config.server.allowed_origins.is_empty(),
+        }
+    }
+}
+
+/// Any page may link to the console, whose page holds no data.
+fn opens_console<B>(request: &Request<B>) -> bool {
+    let action = route_table::find(request.uri().path()).map(|route| route.action);
+    matches!(action, Some(Action::Console | Action::Root))
+        && request.method() == Method::GET
+        && !request.headers().contains_key(ORIGIN)
+}
+
+impl OriginGuard<AnswerBody> for HttpOriginGuard {
+    fn is_exempt<In>(&self, request: &Request<In>) -> bool {
+        // Until there is an admin, anybody can create one.
+        opens_console(request)
+            || (self.relies_on_credentials && self.engine.with_schema(Schema::has_admin))
+    }
+
+    /// The response has no CORS headers, so the page cannot even learn which server this is.
+    fn refuse(&self, error: OriginError) -> Answer {
+        HttpError::from(error).answer(Format::default())
+    }
+}

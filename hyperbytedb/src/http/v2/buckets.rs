@@ -1,0 +1,288 @@
+//! `/api/v2/buckets`: presents each retention policy of each database as a bucket of InfluxDB 2.x. The name of a
+//! bucket, which is also its id, is `database/policy`.
+
+use auth::{Identity, authorize, may_read};
+use hyper::{Method, StatusCode};
+use influxql::ast::{
+    AlterRetentionPolicy, CreateDatabase, CreateRetentionPolicy, PolicyOptions, Query, Statement,
+};
+use percent_encoding::percent_decode_str;
+use query::error::QueryError;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use services::statements::QueryService;
+use storage::{Database, Engine, Policy};
+
+use crate::http::common::error::HttpError;
+use crate::http::common::request::{Parameters, Received};
+use crate::http::common::response::{Answer, AnswerBody, json};
+use crate::http::common::target::Target;
+use crate::http::route_table;
+
+const NS_PER_SECOND: i64 = 1_000_000_000;
+/// The default number of buckets in a response.
+const LIMIT: usize = 100;
+
+/// The body of a request that creates or changes a bucket.
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Wanted {
+    name: String,
+    rp: String,
+    retention_rules: Vec<RetentionRule>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct RetentionRule {
+    every_seconds: i64,
+    shard_group_duration_seconds: i64,
+}
+
+impl Wanted {
+    fn parse(body: &[u8]) -> Result<Self, HttpError> {
+        serde_json::from_slice(body)
+            .map_err(|error| refused(format!("cannot parse request body: {error}")))
+    }
+
+    /// The options in the first rule, since clients send only one. Without a rule, no option is set.
+    fn options(&self) -> Result<PolicyOptions, HttpError> {
+        let Some(rule) = self.retention_rules.first() else {
+            return Ok(PolicyOptions::default());
+        };
+        let nanoseconds = |name: &str, seconds: i64| {
+            let duration = seconds.checked_mul(NS_PER_SECOND).filter(|ns| *ns >= 0);
+            duration.ok_or_else(|| refused(format!("{name} is out of range: {seconds}")))
+        };
+        let shards = rule.shard_group_duration_seconds;
+        Ok(PolicyOptions {
+            duration: Some(nanoseconds("everySeconds", rule.every_seconds)?),
+            // 0 lets the server choose.
+            shard_duration: match nanoseconds("shardGroupDurationSeconds", shards)? {
+                0 => None,
+                duration => Some(duration),
+            },
+            ..PolicyOptions::default()
+        })
+    }
+}
+
+/// `GET /api/v2/buckets` and `POST /api/v2/buckets`.
+///
+/// # Errors
+/// Like [`list`], and when a bucket cannot be created.
+pub async fn handle_all(
+    service: &QueryService,
+    request: &mut Received,
+    engine: &Engine,
+) -> Result<Answer, HttpError> {
+    if request.method != Method::POST {
+        return list(&request.parameters, &request.identity, engine);
+    }
+    let wanted = Wanted::parse(&request.plain_body().await?)?;
+    let (database, policy) = pair_of(&wanted.name)?;
+    if !wanted.rp.is_empty() && wanted.rp != policy {
+        return Err(refused(format!(
+            "two retention policies specified: {policy:?} differs from {:?}",
+            wanted.rp
+        )));
+    }
+    let options = wanted.options()?;
+    // A refusal quotes the statement, which must not reveal a database that the user may not see.
+    let exists = request.identity.sees(&database)
+        && engine.with_schema(|schema| schema.database(&database).is_ok());
+    let statement = if exists {
+        Statement::CreateRetentionPolicy(CreateRetentionPolicy {
+            name: policy.clone(),
+            database: database.clone(),
+            options: PolicyOptions {
+                duration: options.duration.or(Some(0)),
+                replication: Some(1),
+                ..options
+            },
+            default: false,
+        })
+    } else {
+        Statement::CreateDatabase(CreateDatabase {
+            name: database.clone(),
+            policy: Some(PolicyOptions {
+                name: Some(policy.clone()),
+                ..options
+            }),
+        })
+    };
+    check_rights(&request.identity, &statement)?;
+    execute(service, statement).await?;
+    let created = find(engine, &database, &policy)?;
+    Ok(json(StatusCode::CREATED, &created))
+}
+
+/// `GET`, `PATCH` and `DELETE` of the bucket in the path.
+///
+/// # Errors
+/// When the bucket does not exist, or the change is not allowed.
+pub async fn handle_one(
+    service: &QueryService,
+    request: &mut Received,
+    engine: &Engine,
+) -> Result<Answer, HttpError> {
+    let id = route_table::name_of(request.uri.path());
+    let (database, policy) = pair_of(&percent_decode_str(id).decode_utf8_lossy())?;
+    if request.method == Method::GET {
+        may_read(&request.identity, &database)?;
+        return Ok(json(StatusCode::OK, &find(engine, &database, &policy)?));
+    }
+    let statement = if request.method == Method::DELETE {
+        Statement::DropRetentionPolicy {
+            name: policy.clone(),
+            database: database.clone(),
+        }
+    } else {
+        let wanted = Wanted::parse(&request.plain_body().await?)?;
+        Statement::AlterRetentionPolicy(AlterRetentionPolicy {
+            name: policy.clone(),
+            database: database.clone(),
+            options: wanted.options()?,
+            default: false,
+        })
+    };
+    check_rights(&request.identity, &statement)?;
+    find(engine, &database, &policy)?;
+    execute(service, statement).await?;
+    if request.method == Method::DELETE {
+        return Ok(Answer::new(AnswerBody::empty()));
+    }
+    Ok(json(StatusCode::OK, &find(engine, &database, &policy)?))
+}
+
+fn check_rights(identity: &Identity, statement: &Statement) -> Result<(), HttpError> {
+    let query = Query {
+        statements: vec![statement.clone()],
+    };
+    Ok(authorize(identity, &query, "")?)
+}
+
+/// Executes a statement whose rights are checked.
+async fn execute(service: &QueryService, statement: Statement) -> Result<(), HttpError> {
+    let done = service.blocking(move |service| service.run_alone(&statement));
+    done.await.map_err(|error| match error {
+        QueryError::Invalid(text) | QueryError::Refused(text) => refused(text),
+        other => HttpError::Query(other),
+    })
+}
+
+fn refused(text: String) -> HttpError {
+    HttpError::Parameter(format!("buckets - {text}"))
+}
+
+/// Splits a bucket id into database and policy, both of which are required.
+fn pair_of(id: &str) -> Result<(String, String), HttpError> {
+    match Target::of_bucket_name(id) {
+        Ok(Target {
+            database,
+            policy: Some(policy),
+        }) => Ok((database, policy)),
+        Ok(_) => Err(refused(format!("illegal bucket name: {id:?}"))),
+        Err(error) => Err(refused(format!("illegal bucket name: {error}"))),
+    }
+}
+
+fn find(engine: &Engine, database: &str, policy: &str) -> Result<Value, HttpError> {
+    let found = engine.with_schema(|schema| {
+        let database = schema.database(database).ok()?;
+        let mut policies = database.policies.iter();
+        let policy = policies.find(|found| found.name == policy)?;
+        Some(bucket(database, policy))
+    });
+    found.ok_or_else(|| not_found(&format!("{database}/{policy}")))
+}
+
+fn not_found(name: &str) -> HttpError {
+    HttpError::Bucket(format!("bucket not found: {name:?}"))
+}
+
+/// Lists all buckets that `identity` may see, or the one given by `name` or `id`. `after` (the id of a bucket) or
+/// `offset`, together with `limit`, select a page.
+fn list(
+    parameters: &Parameters,
+    identity: &Identity,
+    engine: &Engine,
+) -> Result<Answer, HttpError> {
+    let wanted = parameters.get("name").or(parameters.get("id"));
+    let wanted = wanted.map(Target::of_bucket_name).transpose()?;
+    let after = parameters.get("after");
+    let last = after.map(Target::of_bucket_name).transpose()?;
+    let offset = number(parameters, "offset")?.unwrap_or(0);
+    if last.is_some() && parameters.get("offset").is_some() {
+        return Err(HttpError::Parameter(
+            "list buckets cannot have both \"offset\" and \"after\" arguments".to_owned(),
+        ));
+    }
+    let limit = match number(parameters, "limit")? {
+        None => LIMIT,
+        Some(0) => usize::MAX,
+        Some(limit) => limit,
+    };
+    let buckets: Option<Vec<Value>> = engine.with_schema(|schema| {
+        let databases = schema.databases.values();
+        let databases = databases.filter(|database| identity.sees(&database.name));
+        let mut all = databases.flat_map(|database| {
+            let policies = database.policies.iter();
+            policies.map(move |policy| (database, policy))
+        });
+        if let Some(last) = &last {
+            all.find(|(database, policy)| is_wanted(last, database, policy))?;
+        }
+        let listed = all
+            .filter(|(database, policy)| {
+                let mut wanted = wanted.iter();
+                wanted.all(|wanted| is_wanted(wanted, database, policy))
+            })
+            .skip(offset)
+            .take(limit);
+        Some(
+            listed
+                .map(|(database, policy)| bucket(database, policy))
+                .collect(),
+        )
+    });
+    // If the bucket in `after` is gone, the start of the next page is unknown. An empty page would end the list too
+    // early.
+    let buckets = buckets.ok_or_else(|| not_found(after.unwrap_or_default()))?;
+    Ok(json(StatusCode::OK, &json!({ "buckets": buckets })))
+}
+
+fn is_wanted(wanted: &Target, database: &Database, policy: &Policy) -> bool {
+    let name = wanted.policy.as_deref().unwrap_or(&database.default_policy);
+    wanted.database == database.name && name == policy.name
+}
+
+fn bucket(database: &Database, policy: &Policy) -> Value {
+    let name = format!("{}/{}", database.name, policy.name);
+    json!({
+        "id": name,
+        "name": name,
+        "orgID": "",
+        "rp": policy.name,
+        "schemaType": "implicit",
+        "type": "user",
+        "retentionRules": [{
+            "type": "expire",
+            "everySeconds": policy.duration_ns / NS_PER_SECOND,
+            "shardGroupDurationSeconds": policy.shard_duration_ns / NS_PER_SECOND,
+        }],
+    })
+}
+
+/// Parses a number. As in InfluxDB, a negative number counts as 0.
+fn number(parameters: &Parameters, name: &str) -> Result<Option<usize>, HttpError> {
+    let Some(text) = parameters.get(name) else {
+        return Ok(None);
+    };
+    let parsed = text.parse::<i64>().map_err(|error| {
+        HttpError::Parameter(format!(
+            "list buckets parameter is not an integer - {name}={text:?}: {error}"
+        ))
+    })?;
+    Ok(Some(usize::try_from(parsed).unwrap_or(0)))
+}
