@@ -2,12 +2,12 @@
 //! measurement, the sample value the field `value`, and labels become tags.
 
 mod messages;
-mod protobuf;
 mod read;
 mod symbols;
 mod write;
 
 pub use messages::{ReadRequest, ReadResponse, WriteRequest};
+use prost::Message;
 use query::error::QueryError;
 pub use read::answer;
 pub use symbols::SymbolRequest;
@@ -30,7 +30,7 @@ pub enum PrometheusError {
     #[error("the answer is larger than Snappy takes")]
     AnswerTooLarge,
     #[error("proto: {0}")]
-    Protobuf(#[from] protobuf::WireError),
+    Protobuf(#[from] messages::WireError),
     #[error("unknown match type {0}")]
     Matcher(i64),
     #[error("{0}")]
@@ -49,7 +49,7 @@ pub fn decode<M: messages::Decode>(body: &[u8], limit: usize) -> Result<M, Prome
     let plain = snap::raw::Decoder::new()
         .decompress_vec(body)
         .map_err(|_| PrometheusError::Snappy)?;
-    Ok(M::decode(&plain)?)
+    Ok(M::from_protobuf(plain.into())?)
 }
 
 /// Encodes and compresses a response.
@@ -58,7 +58,7 @@ pub fn decode<M: messages::Decode>(body: &[u8], limit: usize) -> Result<M, Prome
 /// When the response is larger than Snappy supports.
 pub fn encode(response: &ReadResponse) -> Result<Vec<u8>, PrometheusError> {
     snap::raw::Encoder::new()
-        .compress_vec(&response.encode())
+        .compress_vec(&response.encode_to_vec())
         .map_err(|_| PrometheusError::AnswerTooLarge)
 }
 

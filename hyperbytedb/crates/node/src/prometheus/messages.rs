@@ -1,60 +1,91 @@
 //! The messages of Prometheus' remote protocol, version 1.
 
-use super::protobuf::{WireError, fields, put_bytes, put_double, put_integer};
+use bytes::Bytes;
+use prost::Message;
+
+/// The error of an invalid message.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum WireError {
+    #[error(transparent)]
+    Malformed(#[from] prost::DecodeError),
+    #[error("label reference {0} has no symbol")]
+    Symbol(u64),
+}
 
 /// A message that can be decoded.
 pub trait Decode: Sized {
     /// # Errors
     /// When the bytes are not a valid message of this type.
-    fn decode(bytes: &[u8]) -> Result<Self, WireError>;
+    fn from_protobuf(bytes: Bytes) -> Result<Self, WireError>;
+}
+
+impl<M: Message + Default> Decode for M {
+    fn from_protobuf(bytes: Bytes) -> Result<Self, WireError> {
+        Ok(M::decode(&*bytes)?)
+    }
 }
 
 /// A remote write.
-#[derive(Debug, Clone, PartialEq, Default)]
+#[derive(Clone, PartialEq, Message)]
 pub struct WriteRequest {
+    #[prost(message, repeated, tag = "1")]
     pub timeseries: Vec<TimeSeries>,
 }
 
 /// The samples of a series.
-#[derive(Debug, Clone, PartialEq, Default)]
+#[derive(Clone, PartialEq, Message)]
 pub struct TimeSeries {
+    #[prost(message, repeated, tag = "1")]
     pub labels: Vec<Label>,
+    #[prost(message, repeated, tag = "2")]
     pub samples: Vec<Sample>,
 }
 
-#[derive(Debug, Clone, PartialEq, Default)]
+#[derive(Clone, PartialEq, Message)]
 pub struct Label {
+    #[prost(string, tag = "1")]
     pub name: String,
+    #[prost(string, tag = "2")]
     pub value: String,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Default)]
+#[derive(Clone, Copy, PartialEq, Message)]
 pub struct Sample {
+    // `required` always encodes the value. Otherwise -0.0 would be omitted as the default, and lose its sign.
+    #[prost(double, required, tag = "1")]
     pub value: f64,
     /// Milliseconds since 1970.
+    #[prost(int64, tag = "2")]
     pub timestamp: i64,
 }
 
 /// A remote read.
-#[derive(Debug, Clone, PartialEq, Default)]
+#[derive(Clone, PartialEq, Message)]
 pub struct ReadRequest {
+    #[prost(message, repeated, tag = "1")]
     pub queries: Vec<Query>,
 }
 
-#[derive(Debug, Clone, PartialEq, Default)]
+#[derive(Clone, PartialEq, Message)]
 pub struct Query {
     /// Milliseconds, inclusive.
+    #[prost(int64, tag = "1")]
     pub start_timestamp_ms: i64,
     /// Milliseconds, inclusive.
+    #[prost(int64, tag = "2")]
     pub end_timestamp_ms: i64,
+    #[prost(message, repeated, tag = "3")]
     pub matchers: Vec<LabelMatcher>,
 }
 
-#[derive(Debug, Clone, PartialEq, Default)]
+#[derive(Clone, PartialEq, Message)]
 pub struct LabelMatcher {
     /// See [`MatchType`].
+    #[prost(int64, tag = "1")]
     pub kind: i64,
+    #[prost(string, tag = "2")]
     pub name: String,
+    #[prost(string, tag = "3")]
     pub value: String,
 }
 
@@ -82,154 +113,16 @@ impl MatchType {
 }
 
 /// The response to a remote read, with one result per query.
-#[derive(Debug, Clone, PartialEq, Default)]
+#[derive(Clone, PartialEq, Message)]
 pub struct ReadResponse {
+    #[prost(message, repeated, tag = "1")]
     pub results: Vec<QueryResult>,
 }
 
-#[derive(Debug, Clone, PartialEq, Default)]
+#[derive(Clone, PartialEq, Message)]
 pub struct QueryResult {
+    #[prost(message, repeated, tag = "1")]
     pub timeseries: Vec<TimeSeries>,
-}
-
-impl Decode for WriteRequest {
-    fn decode(bytes: &[u8]) -> Result<Self, WireError> {
-        let mut request = WriteRequest::default();
-        fields(bytes, |number, content| {
-            if number == 1 {
-                let series = TimeSeries::decode(content.bytes()?)?;
-                request.timeseries.push(series);
-            }
-            Ok(())
-        })?;
-        Ok(request)
-    }
-}
-
-impl Decode for TimeSeries {
-    fn decode(bytes: &[u8]) -> Result<Self, WireError> {
-        let mut series = TimeSeries::default();
-        fields(bytes, |number, content| {
-            match number {
-                1 => series.labels.push(Label::decode(content.bytes()?)?),
-                2 => series.samples.push(Sample::decode(content.bytes()?)?),
-                _ => {}
-            }
-            Ok(())
-        })?;
-        Ok(series)
-    }
-}
-
-impl Decode for Label {
-    fn decode(bytes: &[u8]) -> Result<Self, WireError> {
-        let mut label = Label::default();
-        fields(bytes, |number, content| {
-            match number {
-                1 => label.name = content.string()?,
-                2 => label.value = content.string()?,
-                _ => {}
-            }
-            Ok(())
-        })?;
-        Ok(label)
-    }
-}
-
-impl Decode for Sample {
-    fn decode(bytes: &[u8]) -> Result<Self, WireError> {
-        let mut sample = Sample::default();
-        fields(bytes, |number, content| {
-            match number {
-                1 => sample.value = content.double()?,
-                2 => sample.timestamp = content.integer()?,
-                _ => {}
-            }
-            Ok(())
-        })?;
-        Ok(sample)
-    }
-}
-
-impl Decode for ReadRequest {
-    fn decode(bytes: &[u8]) -> Result<Self, WireError> {
-        let mut request = ReadRequest::default();
-        fields(bytes, |number, content| {
-            if number == 1 {
-                request.queries.push(Query::decode(content.bytes()?)?);
-            }
-            Ok(())
-        })?;
-        Ok(request)
-    }
-}
-
-impl Decode for Query {
-    fn decode(bytes: &[u8]) -> Result<Self, WireError> {
-        let mut query = Query::default();
-        fields(bytes, |number, content| {
-            match number {
-                1 => query.start_timestamp_ms = content.integer()?,
-                2 => query.end_timestamp_ms = content.integer()?,
-                3 => query.matchers.push(LabelMatcher::decode(content.bytes()?)?),
-                _ => {}
-            }
-            Ok(())
-        })?;
-        Ok(query)
-    }
-}
-
-impl Decode for LabelMatcher {
-    fn decode(bytes: &[u8]) -> Result<Self, WireError> {
-        let mut matcher = LabelMatcher::default();
-        fields(bytes, |number, content| {
-            match number {
-                1 => matcher.kind = content.integer()?,
-                2 => matcher.name = content.string()?,
-                3 => matcher.value = content.string()?,
-                _ => {}
-            }
-            Ok(())
-        })?;
-        Ok(matcher)
-    }
-}
-
-impl ReadResponse {
-    /// Encodes the message.
-    #[must_use]
-    pub fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::new();
-        for result in &self.results {
-            let mut body = Vec::new();
-            for series in &result.timeseries {
-                put_bytes(1, &series.encode(), &mut body);
-            }
-            put_bytes(1, &body, &mut out);
-        }
-        out
-    }
-}
-
-impl TimeSeries {
-    fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::new();
-        let mut part = Vec::new();
-        for label in &self.labels {
-            part.clear();
-            put_bytes(1, label.name.as_bytes(), &mut part);
-            put_bytes(2, label.value.as_bytes(), &mut part);
-            put_bytes(1, &part, &mut out);
-        }
-        for sample in &self.samples {
-            part.clear();
-            put_double(1, sample.value, &mut part);
-            put_integer(2, sample.timestamp, &mut part);
-            put_bytes(2, &part, &mut out);
-        }
-        out
-    }
 }
 
 #[cfg(test)]
@@ -241,30 +134,50 @@ mod tests {
         let series = TimeSeries {
             labels: vec![Label {
                 name: "job".to_string(),
-                value: String::new(),
+                value: "a".to_string(),
             }],
-            samples: vec![
-                Sample {
-                    value: -1.5,
-                    timestamp: -7,
-                },
-                Sample::default(),
-            ],
-        };
-        let response = ReadResponse {
-            results: vec![QueryResult {
-                timeseries: vec![series.clone()],
+            samples: vec![Sample {
+                value: -0.0,
+                timestamp: 7,
             }],
         };
+        let result = QueryResult {
+            timeseries: vec![series.clone()],
+        };
+        let bytes = b"\x0a\x17\x0a\x08\x0a\x03job\x12\x01a\x12\x0b\x09\0\0\0\0\0\0\0\x80\x10\x07";
+        assert_eq!(result.encode_to_vec(), bytes);
         // A result has the same structure as a write.
-        let bytes = response.encode();
-        let mut results = Vec::new();
-        fields(&bytes, |_, content| {
-            results.push(WriteRequest::decode(content.bytes()?)?);
-            Ok(())
-        })
-        .unwrap();
-        assert_eq!(results.len(), 1);
-        assert_eq!(results[0].timeseries, [series]);
+        let request = WriteRequest::from_protobuf(Bytes::from_static(bytes)).unwrap();
+        assert_eq!(request.timeseries, [series]);
+    }
+
+    #[test]
+    fn read_request_skips_unknown_fields() {
+        // Field 4 of the query holds hints, and field 2 of the request the accepted response types.
+        let bytes = b"\x0a\x10\x08\x01\x10\x02\x1a\x08\x08\x03\x12\x01a\x1a\x01b\x22\0\x10\x01";
+        let request = ReadRequest::from_protobuf(Bytes::from_static(bytes)).unwrap();
+        let query = Query {
+            start_timestamp_ms: 1,
+            end_timestamp_ms: 2,
+            matchers: vec![LabelMatcher {
+                kind: 3,
+                name: "a".to_string(),
+                value: "b".to_string(),
+            }],
+        };
+        assert_eq!(request.queries, [query]);
+    }
+
+    #[test]
+    fn faults_are_named() {
+        for (bytes, reason) in [
+            (&b"\x0a\x05x"[..], "buffer underflow"),
+            (b"\x0a\x01\xff", "not UTF-8"),
+            (b"\x08\x01", "invalid wire type"),
+            (&[0xff; 11], "invalid varint"),
+        ] {
+            let error = Label::from_protobuf(Bytes::from_static(bytes)).unwrap_err();
+            assert!(error.to_string().contains(reason), "{error}");
+        }
     }
 }
