@@ -8,6 +8,7 @@
 use std::io::Read;
 
 use bytes::Bytes;
+use prost::encoding::{decode_varint, encode_varint};
 
 /// The content type of this format.
 pub const CONTENT_TYPE: &str = "application/vnd.hyperbytedb.entries.v1";
@@ -95,8 +96,8 @@ pub fn encode(frames: &[Frame]) -> Result<Body, FrameError> {
     let bytes = frames.iter().map(|frame| frame_bytes(frame.entry.len()));
     let mut plain = Vec::with_capacity(bytes.sum());
     for frame in frames {
-        push_varint(&mut plain, frame.position);
-        push_varint(&mut plain, frame.entry.len() as u64);
+        encode_varint(frame.position, &mut plain);
+        encode_varint(frame.entry.len() as u64, &mut plain);
         plain.extend_from_slice(&frame.entry);
     }
     if plain.len() <= COMPRESSED_FROM {
@@ -170,29 +171,15 @@ fn decompress(body: &[u8], bytes_max: usize) -> Result<Bytes, FrameError> {
     }
 }
 
-fn push_varint(out: &mut Vec<u8>, mut number: u64) {
-    while number >= 0x80 {
-        out.push((number & 0x7f) as u8 | 0x80);
-        number >>= 7;
-    }
-    out.push(number as u8);
-}
-
 fn varint(bytes: &[u8], at: &mut usize, index: usize) -> Result<u64, FrameError> {
-    let mut number = 0_u64;
-    for shift in (0..70).step_by(7) {
-        let byte = *bytes.get(*at).ok_or(FrameError::TooShort(index))?;
-        *at += 1;
-        let part = u64::from(byte & 0x7f);
-        if shift == 63 && part > 1 {
-            return Err(FrameError::Number(index));
-        }
-        number |= part << shift;
-        if byte & 0x80 == 0 {
-            return Ok(number);
-        }
-    }
-    Err(FrameError::Number(index))
+    let mut rest = &bytes[*at..];
+    let number = decode_varint(&mut rest).map_err(|_| match bytes.len() - *at {
+        // Ten bytes hold any number, so with that many the only fault is an overflow.
+        0..10 => FrameError::TooShort(index),
+        _ => FrameError::Number(index),
+    })?;
+    *at = bytes.len() - rest.len();
+    Ok(number)
 }
 
 #[cfg(test)]
@@ -249,8 +236,8 @@ mod tests {
     fn body_bytes(frames: &[Frame]) -> usize {
         let mut plain = Vec::new();
         for frame in frames {
-            push_varint(&mut plain, frame.position);
-            push_varint(&mut plain, frame.entry.len() as u64);
+            encode_varint(frame.position, &mut plain);
+            encode_varint(frame.entry.len() as u64, &mut plain);
             plain.extend_from_slice(&frame.entry);
         }
         plain.len()

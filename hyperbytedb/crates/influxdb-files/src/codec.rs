@@ -41,18 +41,15 @@ fn take_word(bytes: &mut &[u8]) -> Result<u64, Reason> {
 
 /// Takes a number of variable length from the front, as Go's `binary.Uvarint` reads it.
 pub(crate) fn take_varint(bytes: &mut &[u8]) -> Result<u64, Reason> {
-    let mut value = 0;
-    for (index, &byte) in bytes.iter().enumerate().take(10) {
-        if index == 9 && byte > 1 {
-            return Err(Reason::Encoding);
+    // Ten bytes hold any number, so with that many the only fault is an overflow.
+    let is_short = bytes.len() < 10;
+    prost::encoding::decode_varint(bytes).map_err(|_| {
+        if is_short {
+            Reason::Short
+        } else {
+            Reason::Encoding
         }
-        value |= u64::from(byte & 0x7f) << (7 * index);
-        if byte < 0x80 {
-            *bytes = &bytes[index + 1..];
-            return Ok(value);
-        }
-    }
-    Err(Reason::Short)
+    })
 }
 
 /// The words of eight bytes in `bytes`.

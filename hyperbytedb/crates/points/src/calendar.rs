@@ -1,9 +1,24 @@
 //! The Gregorian calendar, before and after 1970.
 
+use chrono::{DateTime, SecondsFormat};
+
+/// An hour in nanoseconds.
+pub const HOUR_NS: i64 = 3_600_000_000_000;
+/// A day of UTC in nanoseconds.
+pub const DAY_NS: i64 = 24 * HOUR_NS;
+/// A week of UTC in nanoseconds.
+pub const WEEK_NS: i64 = 7 * DAY_NS;
+
 /// The number of days from March 1 of the year 0 to 1970-01-01.
 const DAYS_BEFORE_1970: i64 = 719_468;
 /// The number of days in an era of 400 years, after which leap days repeat.
 const DAYS_OF_ERA: i64 = 146_097;
+
+/// Formats nanoseconds since 1970 as RFC 3339 in UTC, with 0, 3, 6 or 9 decimals.
+#[must_use]
+pub fn rfc3339(time: i64) -> String {
+    DateTime::from_timestamp_nanos(time).to_rfc3339_opts(SecondsFormat::AutoSi, true)
+}
 
 /// The year, month (from 1) and day (from 1) of a number of days since 1970-01-01. The calculation uses eras that begin
 /// on March 1, so that leap days come last.

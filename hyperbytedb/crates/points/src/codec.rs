@@ -56,7 +56,8 @@ mod tests;
 use thiserror::Error;
 
 use crate::batch::Batch;
-use integers::{put_integers, put_varint, read_integers};
+use crate::varint::push_varint;
+use integers::{put_integers, read_integers};
 use read::read_table;
 use reader::Reader;
 use write::put_table;
@@ -118,7 +119,7 @@ impl Batch {
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(self.encoded_hint());
         out.push(VERSION);
-        put_varint(&mut out, self.tables.len() as u64);
+        push_varint(&mut out, self.tables.len() as u64);
         for table in &self.tables {
             put_table(&mut out, table);
         }

@@ -14,6 +14,7 @@ pub mod digest;
 pub mod duration;
 pub mod line_protocol;
 pub mod series_key;
+pub mod varint;
 
 pub use batch::{Batch, FieldColumn, FieldType, Strings, Table, TagSet, Values};
 pub use codec::CodecError;

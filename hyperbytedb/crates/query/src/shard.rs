@@ -6,7 +6,7 @@ use storage::shard_group;
 use crate::scan::TimeBounds;
 
 /// The shard group duration if the policy's is unknown.
-pub const WEEK_NS: i64 = 7 * 86_400_000_000_000;
+pub use points::calendar::WEEK_NS;
 
 /// The smallest range that covers every shard group of `duration` nanoseconds that `time` overlaps.
 #[must_use]

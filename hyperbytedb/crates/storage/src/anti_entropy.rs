@@ -33,8 +33,9 @@ pub(crate) use rows::{batch_of, visit_points, visit_rows};
 
 use std::sync::Arc;
 
+use points::calendar::HOUR_NS;
+
 use crate::catalog::record::ColumnDef;
-use crate::digest::HOUR_NS;
 use crate::error::Result;
 use crate::files::FileHandle;
 use crate::quarantine;

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::clock::Version;
+use points::calendar::DAY_NS;
 
-const DAY_NS: i64 = 86_400_000_000_000;
+use crate::clock::Version;
 
 /// The split of data into files, and the contents of files.
 #[derive(Debug, Clone, Copy)]

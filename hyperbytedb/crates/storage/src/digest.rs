@@ -8,15 +8,13 @@ use arrow_array::Array;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
 use arrow_schema::DataType;
+use points::calendar::HOUR_NS;
 use twox_hash::{XxHash3_64, XxHash3_128};
 
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::ColumnDef;
 use crate::rows::{Column, Rows};
 use crate::series::SeriesId;
-
-/// Nanoseconds of an hour.
-pub const HOUR_NS: i64 = 3_600_000_000_000;
 
 /// The first and the last hour in which a file has rows.
 pub fn hours_of(file: &FileEntry) -> (i64, i64) {

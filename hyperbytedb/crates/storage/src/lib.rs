@@ -67,7 +67,7 @@ pub use catalog::snapshot::SchemaSnapshot;
 pub use clock::{HybridClock, MonotonicClock, SystemClock, Version, WallClock};
 pub use config::{CompactionConfig, EngineConfig, FeedConfig, FileLayout, RetentionConfig, Sync};
 pub use ddl::apply::{OrderedContent, OrderedEntry};
-pub use digest::{Digest, HOUR_NS};
+pub use digest::Digest;
 pub use disk::DiskFull;
 pub use engine::{
     ComparedTable, Contents, Day, Engine, EngineStatus, Environment, FeedPosition, FileList,
@@ -80,6 +80,7 @@ pub use lock::{DirectoryLock, LOCK_FILE};
 pub use memtable::run::SortedRun;
 pub use metrics::WorkDone;
 pub use parquet::row_group::tag_array;
+pub use points::calendar::HOUR_NS;
 pub use read::cast_report::{CastReport, LossyValue};
 pub use read::file_part::{FilePart, Presence};
 pub use read::merge_part::{MergePart, ReadPlan};

@@ -4,12 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use points::calendar::WEEK_NS;
+
 use crate::files::FileHandle;
 use crate::quarantine;
 use crate::state::EngineState;
 use crate::table::Table;
 
-const WEEK_NS: i64 = 7 * 24 * 3_600_000_000_000;
 /// The interval between searches for files that are due.
 const LOOK: Duration = Duration::from_secs(600);
 /// Bytes read per second, since others need the disk, too.

@@ -8,6 +8,7 @@ mod repeated_hours;
 mod zone;
 
 use chrono::DateTime;
+use points::calendar::{DAY_NS, HOUR_NS};
 
 use super::CsvError;
 use super::number::is_digits;
@@ -21,8 +22,6 @@ pub(super) use repeated_hours::RepeatedHours;
 pub(super) use zone::{Instant, TimeError, Zone};
 
 pub(super) const SECOND: i64 = 1_000_000_000;
-pub(super) const HOUR: i64 = 3600 * SECOND;
-pub(super) const DAY: i64 = 24 * HOUR;
 /// The years 1990 to 2100. A number that is a time in this range in one unit is outside the range in every other.
 const PLAUSIBLE_TIMES: std::ops::Range<i64> = 631_152_000 * SECOND..4_102_444_800 * SECOND;
 /// The serial number of 1970-01-01 in spreadsheets.
@@ -35,7 +34,7 @@ const UNITS: [(&str, i64); 8] = [
     ("u", 1000),
     ("n", 1),
     ("m", 60 * SECOND),
-    ("h", HOUR),
+    ("h", HOUR_NS),
 ];
 
 /// A time format.
@@ -172,7 +171,7 @@ pub(super) fn plausible_coarse_unit(text: &str) -> Option<&'static str> {
 }
 
 fn spreadsheet_time(text: &str) -> Option<chrono::NaiveDateTime> {
-    let time = scale(text, DAY)?.checked_sub(DAYS_BEFORE_1970 * DAY)?;
+    let time = scale(text, DAY_NS)?.checked_sub(DAYS_BEFORE_1970 * DAY_NS)?;
     // The fraction of a serial number is accurate to milliseconds only.
     DateTime::from_timestamp_millis((time + 500_000).div_euclid(1_000_000))
         .map(|time| time.naive_utc())

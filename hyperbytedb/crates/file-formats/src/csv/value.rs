@@ -1,10 +1,11 @@
 //! Converts the text of a cell to the value of a field.
 
 use points::FieldType;
+use points::calendar::{DAY_NS, HOUR_NS};
 use points::line_protocol::FieldValue;
 
 use super::number::{DecimalMark, from_accounting, parse_float, parse_integer};
-use super::time::{DAY, HOUR, SECOND, scale};
+use super::time::{SECOND, scale};
 
 /// How the cells of a column are written.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -239,9 +240,9 @@ fn parse_duration(text: &str) -> Option<i64> {
             "ms" => 1_000_000,
             "s" => SECOND,
             "m" => 60 * SECOND,
-            "h" => HOUR,
-            "d" => DAY,
-            "w" => 7 * DAY,
+            "h" => HOUR_NS,
+            "d" => DAY_NS,
+            "w" => 7 * DAY_NS,
             _ => return None,
         };
         total = total.checked_add(scale(number, unit)?)?;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use chrono::{DateTime, SecondsFormat};
 use parking_lot::Mutex;
+use points::calendar::rfc3339;
 use serde_json::{Value, json};
 use storage::{Backfill, Engine};
 
@@ -78,11 +78,11 @@ fn entry(
         (false, 0) => "waiting",
         (false, _) => "failing",
     });
-    entry["last_run"] = json!(candidate.last.map(text));
-    entry["next_run"] = json!(text(candidate.due(now, i64::MIN)));
+    entry["last_run"] = json!(candidate.last.map(rfc3339));
+    entry["next_run"] = json!(rfc3339(candidate.due(now, i64::MIN)));
     if let Some(done) = &known.done {
-        entry["from"] = json!(text(done.times.start));
-        entry["to"] = json!(text(done.times.end));
+        entry["from"] = json!(rfc3339(done.times.start));
+        entry["to"] = json!(rfc3339(done.times.end));
         entry["points_written"] = json!(done.points);
         entry["duration_seconds"] = json!(done.took.as_secs_f64());
     }
@@ -91,8 +91,8 @@ fn entry(
     if let Some(skipped) = &known.skipped {
         let statement = known.definition.select(skipped, now);
         entry["left_out"] = json!({
-            "from": text(skipped.start),
-            "to": text(skipped.end),
+            "from": rfc3339(skipped.start),
+            "to": rfc3339(skipped.end),
             "statement": statement.map(|select| select.to_string()).unwrap_or_default(),
         });
     }
@@ -103,16 +103,11 @@ fn backfill_entry(backfill: &Backfill) -> Value {
     let progress = &backfill.progress;
     json!({
         "state": backfills::state(backfill),
-        "from": progress.times.map(|(from, _)| text(from)),
-        "to": progress.times.map(|(_, to)| text(to)),
-        "computed_until": progress.times.map(|_| text(progress.done_ns)),
+        "from": progress.times.map(|(from, _)| rfc3339(from)),
+        "to": progress.times.map(|(_, to)| rfc3339(to)),
+        "computed_until": progress.times.map(|_| rfc3339(progress.done_ns)),
         "percent": backfills::percent(backfill),
         "points_written": progress.points,
         "last_error": backfills::error(backfill),
     })
-}
-
-/// Formats a time as RFC 3339.
-fn text(time: i64) -> String {
-    DateTime::from_timestamp_nanos(time).to_rfc3339_opts(SecondsFormat::AutoSi, true)
 }

@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use influxql::ast::{CreateContinuousQuery, Expr, Query, Statement};
 use influxql::{parse_statement, quote_ident, split_condition};
+use points::calendar::rfc3339;
 use query::error::QueryError;
 use query::expression::value::Value;
 use query::output::SeriesChunk;
@@ -11,7 +12,6 @@ use query::output::table::{TableBuilder, count, text};
 use storage::{Backfill, BackfillRange, BackfillState, BackfillStep, Change, Engine, Schema};
 
 use super::continuous_queries::visible;
-use super::shards::rfc3339;
 use crate::auth::{Identity, authorize};
 use crate::feed::Changes;
 

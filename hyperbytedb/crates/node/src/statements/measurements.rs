@@ -2,9 +2,9 @@
 
 use std::time::Instant;
 
-use chrono::{DateTime, SecondsFormat};
 use influxql::ast::{AlterField, AlterMeasurement, DataType, MeasurementChange};
 use points::FieldType;
+use points::calendar::rfc3339;
 use proto::limits::FIELDS_MAX;
 use query::context::QueryContext;
 use query::error::QueryError;
@@ -122,8 +122,7 @@ fn alter_field(
 
 /// A value with the time and the tags by which a query finds it.
 fn describe(lossy: &LossyValue) -> String {
-    let time =
-        DateTime::from_timestamp_nanos(lossy.time).to_rfc3339_opts(SecondsFormat::AutoSi, true);
+    let time = rfc3339(lossy.time);
     let tags = lossy
         .tags
         .0

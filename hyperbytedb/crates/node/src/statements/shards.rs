@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono::{DateTime, SecondsFormat};
 use parking_lot::Mutex;
+use points::calendar::rfc3339;
 use query::error::QueryError;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, count, text};
@@ -165,11 +165,6 @@ impl ShardIds {
         }
         vec![rows.finish()]
     }
-}
-
-/// Formats a time as RFC 3339.
-pub fn rfc3339(time: i64) -> String {
-    DateTime::from_timestamp_nanos(time).to_rfc3339_opts(SecondsFormat::AutoSi, true)
 }
 
 #[cfg(test)]

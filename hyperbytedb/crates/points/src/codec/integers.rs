@@ -2,25 +2,10 @@
 
 use super::CodecError;
 use super::reader::Reader;
+use crate::varint::{push_varint, unzigzag, zigzag};
 
 const PLAIN: u8 = 8;
 const DELTAS: u8 = 9;
-
-pub(super) fn zigzag(value: i64) -> u64 {
-    ((value << 1) ^ (value >> 63)).cast_unsigned()
-}
-
-pub(super) fn unzigzag(value: u64) -> i64 {
-    (value >> 1).cast_signed() ^ -(value & 1).cast_signed()
-}
-
-pub(super) fn put_varint(out: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push(value as u8);
-}
 
 /// The length of `value` as a varint.
 fn varint_length(value: u64) -> usize {
@@ -55,7 +40,7 @@ pub(super) fn put_integers(out: &mut Vec<u8>, values: &[i64]) {
         out.reserve(deltas);
         let mut before = 0i64;
         for &value in values {
-            put_varint(out, zigzag(value.wrapping_sub(before)));
+            push_varint(out, zigzag(value.wrapping_sub(before)));
             before = value;
         }
         return;
@@ -64,15 +49,15 @@ pub(super) fn put_integers(out: &mut Vec<u8>, values: &[i64]) {
     let offset = |value: &i64| value.wrapping_sub(least);
     match width {
         1 => {
-            put_varint(out, zigzag(least));
+            push_varint(out, zigzag(least));
             out.extend(values.iter().map(|value| offset(value) as u8));
         }
         2 => {
-            put_varint(out, zigzag(least));
+            push_varint(out, zigzag(least));
             put_fixed(out, values, |value| (offset(value) as u16).to_le_bytes());
         }
         4 => {
-            put_varint(out, zigzag(least));
+            push_varint(out, zigzag(least));
             put_fixed(out, values, |value| (offset(value) as u32).to_le_bytes());
         }
         _ => put_fixed(out, values, |value| value.to_le_bytes()),

@@ -2,6 +2,7 @@
 
 use super::CodecError;
 use super::integers::read_integers;
+use crate::varint::{VARINT_BYTES_MAX, take_varint};
 
 pub(super) struct Reader<'a> {
     bytes: &'a [u8],
@@ -44,19 +45,15 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn varint(&mut self) -> Result<u64, CodecError> {
-        let mut value = 0u64;
-        for shift in (0..70).step_by(7) {
-            let byte = self.byte()?;
-            let part = u64::from(byte & 0x7f);
-            if shift == 63 && part > 1 {
-                return Err(CodecError::Number);
+        let mut rest = &self.bytes[self.at..];
+        match take_varint(&mut rest) {
+            Some(value) => {
+                self.at = self.bytes.len() - rest.len();
+                Ok(value)
             }
-            value |= part << shift;
-            if byte < 0x80 {
-                return Ok(value);
-            }
+            None if self.remaining() < VARINT_BYTES_MAX => Err(CodecError::Truncated),
+            None => Err(CodecError::Number),
         }
-        Err(CodecError::Number)
     }
 
     /// Reads the number of items, each of which takes at least a byte.

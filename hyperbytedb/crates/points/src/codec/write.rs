@@ -1,11 +1,12 @@
 //! Writes tables.
 
-use super::integers::{put_integers, put_varint};
+use super::integers::put_integers;
 use super::{REPEAT_LIMIT, UNITS};
 use crate::batch::{FieldColumn, FieldType, Strings, Table, TagSet, Values};
+use crate::varint::push_varint;
 
 fn put_text(out: &mut Vec<u8>, text: &str) {
-    put_varint(out, text.len() as u64);
+    push_varint(out, text.len() as u64);
     out.extend_from_slice(text.as_bytes());
 }
 
@@ -21,11 +22,11 @@ fn put_bits(out: &mut Vec<u8>, bits: &[bool]) {
 pub(super) fn put_table(out: &mut Vec<u8>, table: &Table) {
     debug_assert_eq!(table.rows(), table.series_of_row.len());
     put_text(out, &table.measurement);
-    put_varint(out, table.rows() as u64);
+    push_varint(out, table.rows() as u64);
     put_times(out, &table.times);
     put_series(out, &table.series);
     put_places(out, &table.series_of_row, table.series.len());
-    put_varint(out, table.fields.len() as u64);
+    push_varint(out, table.fields.len() as u64);
     for column in &table.fields {
         debug_assert_eq!(table.rows(), column.values.len());
         put_column(out, column);
@@ -48,11 +49,11 @@ fn put_times(out: &mut Vec<u8>, times: &[i64]) {
 }
 
 fn put_series(out: &mut Vec<u8>, series: &[TagSet]) {
-    put_varint(out, series.len() as u64);
+    push_varint(out, series.len() as u64);
     let mut before: &[(String, String)] = &[];
     let mut repeated = 0usize;
     for tags in series {
-        put_varint(out, tags.0.len() as u64);
+        push_varint(out, tags.0.len() as u64);
         for (at, (key, value)) in tags.0.iter().enumerate() {
             let allowed = out.len().saturating_mul(REPEAT_LIMIT);
             let (mark, cost) = match before.get(at) {

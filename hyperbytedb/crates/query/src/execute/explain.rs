@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use chrono::{DateTime, SecondsFormat};
 use influxql::ast::SelectStatement;
 use influxql::format_duration;
 use parking_lot::Mutex;
+use points::calendar::rfc3339;
 
 use super::execute_select;
 use crate::context::QueryContext;
@@ -186,10 +186,6 @@ impl Recorded {
         }
         lines
     }
-}
-
-fn rfc3339(time: i64) -> String {
-    DateTime::from_timestamp_nanos(time).to_rfc3339_opts(SecondsFormat::AutoSi, true)
 }
 
 fn output(output: &Output) -> String {

@@ -1,11 +1,10 @@
 //! Buckets of calendar months, whose lengths differ.
 
+use points::calendar::DAY_NS;
 use points::calendar::{first_day_of_month, month_of_day};
 
 use super::{MAX_TIME, MIN_TIME};
 use crate::zone::Zone;
-
-const DAY: i64 = 86_400_000_000_000;
 
 /// Buckets of a number of months, counted from January 1970 in a time zone.
 pub struct Months {
@@ -18,7 +17,7 @@ impl Months {
     pub fn number(&self, time: i64) -> i64 {
         let local = i128::from(time) + i128::from(self.zone.map_or(0, |zone| zone.offset(time)));
         // Days of 64 bits of nanoseconds fit.
-        let day = local.div_euclid(i128::from(DAY)) as i64;
+        let day = local.div_euclid(i128::from(DAY_NS)) as i64;
         let mut number = month_of_day(day).div_euclid(self.length);
         // Clocks that go back over midnight show the last day of a month again.
         while time >= self.start(number + 1) && self.start(number + 1) < MAX_TIME {
@@ -39,7 +38,7 @@ impl Months {
         const MONTHS: std::ops::RangeInclusive<i64> = -5_640..=6_360;
         let month = number.saturating_mul(self.length);
         let month = month.clamp(*MONTHS.start(), *MONTHS.end());
-        let local = i128::from(first_day_of_month(month)) * i128::from(DAY);
+        let local = i128::from(first_day_of_month(month)) * i128::from(DAY_NS);
         let clamped = |time: i128| {
             let time = time.clamp(MIN_TIME.into(), MAX_TIME.into());
             i64::try_from(time).unwrap_or(MAX_TIME)
@@ -48,7 +47,7 @@ impl Months {
             return clamped(local);
         };
         let offset = |time: i128| i128::from(zone.offset(clamped(time)));
-        let day = i128::from(DAY);
+        let day = i128::from(DAY_NS);
         let (before, after) = (offset(local - day), offset(local + day));
         // Of two midnights the first one counts.
         let mut midnights = [local - before.max(after), local - before.min(after)].into_iter();

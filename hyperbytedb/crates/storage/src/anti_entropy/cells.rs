@@ -5,11 +5,12 @@ use std::hash::{BuildHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use foldhash::fast::FixedState;
+use points::calendar::HOUR_NS;
 
 use super::spans::{Span, spans};
 use super::{Compared, time_of};
 use crate::digest::cache::{DigestCache, Sums};
-use crate::digest::{Digest, HOUR_NS, hash_of_field, hash_of_series, hours_of, visit_sums};
+use crate::digest::{Digest, hash_of_field, hash_of_series, hours_of, visit_sums};
 use crate::error::Result;
 use crate::files::FileHandle;
 use crate::table::Table;

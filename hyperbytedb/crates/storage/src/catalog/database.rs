@@ -2,15 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use points::calendar::{DAY_NS, HOUR_NS};
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::names::MeasurementNames;
 use crate::catalog::record::{Backfill, ContinuousQuery, DeclaredType, Subscription, TableName};
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
-
-const HOUR_NS: i64 = 3_600_000_000_000;
-const DAY_NS: i64 = 24 * HOUR_NS;
 
 /// The name of the policy that a new database gets.
 pub const DEFAULT_POLICY: &str = "autogen";

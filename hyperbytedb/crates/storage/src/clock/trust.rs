@@ -10,17 +10,17 @@
 
 use std::time::{Duration, Instant};
 
+use points::calendar::{DAY_NS, HOUR_NS};
 use serde::{Deserialize, Serialize};
 
 const MINUTE_NS: i64 = 60_000_000_000;
-const HOUR_NS: i64 = 60 * MINUTE_NS;
 
 /// 2020: a clock that shows less has not been set yet.
-const SET_NS: i64 = 18_262 * 24 * HOUR_NS;
+const SET_NS: i64 = 18_262 * DAY_NS;
 /// How far the clock may stray between two checks, whose distance is measured.
 const DRIFT_MAX_NS: i64 = HOUR_NS;
 /// How far the clock may advance while the node is off, which nothing measures.
-const DOWNTIME_MAX_NS: i64 = 7 * 24 * HOUR_NS;
+const DOWNTIME_MAX_NS: i64 = 7 * DAY_NS;
 /// The running time after which a steady suspect clock counts as right.
 const PROBATION: Duration = Duration::from_secs(24 * 3600);
 
@@ -195,7 +195,6 @@ impl ClockTrust {
 mod tests {
     use super::*;
 
-    const DAY_NS: i64 = 24 * HOUR_NS;
     const NOON: i64 = 20_000 * DAY_NS;
 
     /// A node whose clock was trusted at `NOON`.

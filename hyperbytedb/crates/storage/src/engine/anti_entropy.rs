@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use points::calendar::HOUR_NS;
 
 use crate::anti_entropy::{
     Cell, Compared, DigestQuery, busy_hours, cells, series_digests, visit_points, visit_rows,
@@ -11,7 +12,7 @@ use crate::anti_entropy::{
 use crate::catalog::record::TableName;
 use crate::catalog::{CatalogTransaction, Identity};
 use crate::clock::Version;
-use crate::digest::{Digest, HOUR_NS};
+use crate::digest::Digest;
 use crate::engine::Engine;
 use crate::engine::recovery::random_id;
 use crate::error::{Result, StorageError};

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use points::calendar::DAY_NS;
+
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::TableName;
 use crate::engine::Engine;
 use crate::error::Result;
 use crate::files::FileHandle;
 use crate::table::TableInner;
-
-const DAY_NS: i64 = 24 * 3_600_000_000_000;
 
 /// The files of one measurement at one moment.
 #[derive(Debug, Clone, Default, PartialEq)]

@@ -4,10 +4,10 @@
 //! measurement is valid and no two collide.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use points::calendar::DAY_NS;
 
 use crate::catalog::record::TableName;
 
-const DAY_NS: i64 = 86_400_000_000_000;
 const KEPT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 /// The longest part of a path that every file system accepts, with room for a suffix.
 const PART_BYTES_MAX: usize = 200;

@@ -1,12 +1,11 @@
 //! The disk usage of databases, and the space that is about to be freed. Pure.
 
+use points::calendar::DAY_NS;
 use serde::Serialize;
 
 use crate::catalog::database::Policy;
 use crate::catalog::file::FileEntry;
 use crate::files::Slot;
-
-const DAY_NS: i64 = 86_400_000_000_000;
 
 /// The disk usage of a database by policy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

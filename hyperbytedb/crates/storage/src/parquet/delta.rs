@@ -4,6 +4,8 @@
 //! compression. With widths that divide or fill a byte, and one offset for the whole page, a difference always has the
 //! same bit pattern at the same position in a byte, so that compression can make use of frequent differences.
 
+use points::varint::{push_varint, take_varint, unzigzag, zigzag};
+
 /// The choice of widths for packed differences.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Widths {
@@ -54,35 +56,6 @@ fn aligned(width: u32) -> u32 {
         33..=48 => 48,
         _ => 64,
     }
-}
-
-pub(super) fn push_varint(out: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push(value as u8);
-}
-
-pub(super) fn take_varint(bytes: &mut &[u8]) -> Option<u64> {
-    let mut value = 0_u64;
-    for shift in (0..64).step_by(7) {
-        let (byte, rest) = bytes.split_first()?;
-        *bytes = rest;
-        value |= u64::from(byte & 0x7F) << shift;
-        if byte & 0x80 == 0 {
-            return Some(value);
-        }
-    }
-    None
-}
-
-pub(super) fn zigzag(value: i64) -> u64 {
-    ((value << 1) ^ (value >> 63)) as u64
-}
-
-pub(super) fn unzigzag(value: u64) -> i64 {
-    (value >> 1) as i64 ^ -((value & 1) as i64)
 }
 
 /// Appends the numbers of a page.

@@ -1,7 +1,9 @@
 //! Small numbers as runs and bit-packed groups of eight (Parquet's `RLE`): used for definition levels and dictionary
 //! codes.
 
-use super::delta::{bits_at, push_varint, take_varint};
+use points::varint::{push_varint, take_varint};
+
+use super::delta::bits_at;
 
 /// Appends numbers that all fit into `width` bits (32 at most).
 pub fn encode(values: &[u32], width: usize, out: &mut Vec<u8>) {

@@ -11,8 +11,8 @@ use std::ops::Range;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use points::varint::{push_varint, take_varint};
 
-use super::delta::{push_varint, take_varint};
 use super::series_ranges::{Span, unpacked};
 
 /// Series with fewer rows fit into one page anyway, and there may be very many of them.

@@ -4,9 +4,10 @@
 //! more than a small read itself. This module reuses them.
 
 use parking_lot::Mutex;
+use points::varint::{take_varint, unzigzag};
 use zstd::bulk::Decompressor;
 
-use super::delta::{self, take_varint, unzigzag};
+use super::delta;
 use super::hybrid;
 
 /// The reason why a page cannot be read.

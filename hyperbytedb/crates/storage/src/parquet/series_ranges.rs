@@ -10,8 +10,7 @@ use std::io::{BufRead, BufReader, Cursor, Read};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-
-use super::delta::{push_varint, take_varint, unzigzag, zigzag};
+use points::varint::{push_varint, take_varint, unzigzag, zigzag};
 
 /// The rows of one series in a file that is being written.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use influxql::ast::{Fill, SelectStatement};
+use points::calendar::rfc3339;
 use query::error::QueryError;
 use storage::{Backfill, Engine};
 
@@ -10,7 +11,6 @@ use super::step::{intervals, next, runs};
 use super::{join, target};
 use crate::continuous::definition::Definition;
 use crate::continuous::sources::{Retention, SourceTables};
-use crate::statements::shards::rfc3339;
 
 /// A step seldom takes longer.
 const MARGIN_NS: i64 = 60_000_000_000;
