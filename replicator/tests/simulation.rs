@@ -1,7 +1,7 @@
 //! Tests whole clusters in simulated time: real replicators and models of databases, while the network fails, nodes
 //! crash and disks are lost. Seeds determine what happens and when.
 //!
-//! `SIM_SEEDS=1000` runs that many seeds (`make sim`). `SIM_SEED=7` runs only that one, and repeats it down to the last
+//! `SIM_SEEDS=1000` runs that many seeds (`make sim`). `TEST_SEED=7` runs only that one, and repeats it down to the last
 //! message.
 
 #![allow(clippy::unwrap_used)]
@@ -9,10 +9,12 @@
 mod common;
 mod simulated;
 
+use std::ops::Range;
 use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use process_tests::random::{seed_or, seeds};
 use simulated::chance::decided_by;
 use simulated::{Cluster, Dice, Fault, Lie, Loss, NODES};
 
@@ -94,7 +96,7 @@ fn live(seed: u64, lie: Lie) -> String {
 fn lived(seed: u64, lie: Lie) -> Result<String, String> {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args(["one_life", "--exact", "--ignored", "--nocapture"]);
-    command.env("SIM_SEED", seed.to_string());
+    command.env("TEST_SEED", seed.to_string());
     let ended = command.env("SIM_LIE", format!("{lie:?}")).output().unwrap();
     let printed = [ended.stdout, ended.stderr].concat();
     let printed = String::from_utf8_lossy(&printed).into_owned();
@@ -124,15 +126,11 @@ fn show_log() {
     observability::tracing::init(&settings).unwrap();
 }
 
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok()?.parse().ok()
-}
-
 /// The test that [`lived`] starts.
 #[test]
 #[ignore = "it is one life of those that other tests look at"]
 fn one_life() {
-    let seed = number("SIM_SEED").unwrap_or(0);
+    let seed = seed_or(0);
     let lie = std::env::var("SIM_LIE").unwrap_or_default();
     let lie = Lie::ALL.into_iter().find(|own| format!("{own:?}") == lie);
     show_log();
@@ -142,16 +140,13 @@ fn one_life() {
 
 #[test]
 fn whatever_happens_all_nodes_get_everything_in_one_order() {
-    let (first, end) = match number("SIM_SEED") {
-        Some(seed) => (seed, seed + 1),
-        None => (0, number("SIM_SEEDS").unwrap_or(50)),
-    };
+    let Range { start: first, end } = seeds("SIM_SEEDS", 50);
     let next = AtomicU64::new(first);
     let live_on = || {
         while let Some(seed) = Some(next.fetch_add(1, Ordering::Relaxed)).filter(|own| *own < end) {
             match lived(seed, Lie::None) {
-                Ok(told) => eprintln!("SIM_SEED={seed}: {told}"),
-                Err(printed) => panic!("SIM_SEED={seed}: {printed}"),
+                Ok(told) => eprintln!("TEST_SEED={seed}: {told}"),
+                Err(printed) => panic!("TEST_SEED={seed}: {printed}"),
             }
         }
     };
@@ -168,7 +163,7 @@ fn a_seed_is_the_same_life_again() {
     for seed in [1, 2, 5] {
         let first = lived(seed, Lie::None).unwrap();
         for _ in 0..2 {
-            assert_eq!(lived(seed, Lie::None).unwrap(), first, "SIM_SEED={seed}");
+            assert_eq!(lived(seed, Lie::None).unwrap(), first, "TEST_SEED={seed}");
         }
     }
 }

@@ -20,9 +20,7 @@ pub mod machines;
 pub mod manual;
 pub mod network;
 pub mod node;
-pub mod random;
 pub mod raw;
-pub mod setting;
 pub mod tools;
 pub mod wait;
 pub mod writers;
@@ -33,6 +31,7 @@ pub use cluster::Cluster;
 pub use influxdb::InfluxDb;
 pub use machines::Machines;
 pub use node::{Node, Sandbox};
+pub use test_support::{random, setting};
 pub use writers::Writers;
 
 /// The path of a file in the directory of these tests. Determined at run time, because several checkouts can share one

@@ -7,10 +7,11 @@ mod machine;
 mod network;
 
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use process_tests::random;
 use replicator::random::Random;
 
 use invariants::logs::{Watermarks, check_acknowledged, check_stored};
@@ -22,13 +23,13 @@ use machine::{Machine, Order, Told};
 pub const NODES: usize = 3;
 
 /// Random numbers that a seed determines (SplitMix64).
-pub struct Dice(AtomicU64);
+pub struct Dice(Mutex<random::Random>);
 
 impl Dice {
     pub fn new(seed: u64) -> Self {
         // Mixes the seed. Neighbouring seeds would otherwise lead to the same numbers, one step apart.
-        let first = Self(AtomicU64::new(seed)).next();
-        Self(AtomicU64::new(first))
+        let first = random::Random::new(seed).next_u64();
+        Self(Mutex::new(random::Random::new(first)))
     }
 
     pub fn below(&self, bound: u64) -> u64 {
@@ -38,11 +39,7 @@ impl Dice {
 
 impl Random for Dice {
     fn next(&self) -> u64 {
-        let step = 0x9E37_79B9_7F4A_7C15;
-        let mut mixed = self.0.fetch_add(step, Ordering::Relaxed).wrapping_add(step);
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        mixed ^ (mixed >> 31)
+        self.0.lock().unwrap().next_u64()
     }
 }
 

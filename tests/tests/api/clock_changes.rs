@@ -5,7 +5,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use process_tests::clock::Clock;
-use process_tests::random::Random;
+use process_tests::random::{Random, seed_or};
 use process_tests::{Client, Sandbox, setting, wait};
 use serde_json::Value;
 
@@ -258,9 +258,9 @@ impl Rollup {
     }
 }
 
-/// Queries and the start of a season. `ROLLUP_SEED` chooses others, `ROLLUPS` more of them.
+/// Queries and the start of a season. `TEST_SEED` chooses others, `ROLLUPS` more of them.
 fn rollups(default_seed: u64) -> (Vec<Rollup>, i64, Random) {
-    let seed = setting::number("ROLLUP_SEED", default_seed);
+    let seed = seed_or(default_seed);
     let mut random = Random::new(seed);
     let count = setting::number("ROLLUPS", 24) as usize;
     let rollups = (0..count)

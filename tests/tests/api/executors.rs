@@ -220,7 +220,7 @@ fn statement(random: &mut Random) -> String {
 
 #[test]
 fn random_statements_have_one_answer_by_both_executors() {
-    let mut random = Random::new(seed("EXECUTORS_SEED"));
+    let mut random = Random::new(seed());
     let (_direct, direct) = with_every_kind("direct");
     let (_clickhouse, clickhouse) = with_every_kind("clickhouse");
     let mut answered = 0;

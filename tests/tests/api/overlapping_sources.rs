@@ -78,7 +78,7 @@ fn answer(client: &Client, statement: &str) -> Vec<(usize, u64, u64)> {
 
 #[test]
 fn ends_and_numbers_of_points_are_right_wherever_the_points_are() {
-    let mut random = Random::new(seed("SOURCES_SEED"));
+    let mut random = Random::new(seed());
     let sandbox = Sandbox::new().with("flush", "interval_secs", "1");
     let node = sandbox.start();
     let client = node.client();

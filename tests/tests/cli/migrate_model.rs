@@ -4,7 +4,7 @@
 //! spoils a complete migration, and expects `migrate verify` to name each fault.
 //!
 //! `make migration` runs many seeds. `MIGRATION_SEEDS=200` sets the number of moves, `PLANTED_SEEDS=10` the number of
-//! rounds of 20 faults, and `MIGRATION_SEED=7` or `PLANTED_SEED=7` repeats one. A seed does not decide where a kill hits
+//! rounds of 20 faults, and `TEST_SEED=7` repeats one. A seed does not decide where a kill hits
 //! `migrate`, so a repeated move can take another course; a failure prints the history.
 
 mod change;
@@ -19,28 +19,24 @@ mod target;
 
 use std::panic;
 
-use process_tests::setting;
+use process_tests::random::seeds;
 
 /// Runs all seeds even if some fail, because a long run should report every fault that it can find.
-fn for_each_seed(variable: &str, default_count: u64, run: fn(u64)) {
-    let seeds = match setting::given(variable) {
-        Some(seed) => seed..seed + 1,
-        None => 0..setting::number(&format!("{variable}S"), default_count),
-    };
+fn for_each_seed(count_variable: &str, default_count: u64, run: fn(u64)) {
     let fails = |seed: &u64| {
-        eprintln!("{variable}={seed}");
+        eprintln!("TEST_SEED={seed}");
         panic::catch_unwind(|| run(*seed)).is_err()
     };
-    let failed: Vec<u64> = seeds.filter(fails).collect();
-    assert!(failed.is_empty(), "failed with {variable} in {failed:?}");
+    let failed: Vec<u64> = seeds(count_variable, default_count).filter(fails).collect();
+    assert!(failed.is_empty(), "failed with TEST_SEED in {failed:?}");
 }
 
 #[test]
 fn move_under_random_changes_ends_as_the_ledger_says() {
-    for_each_seed("MIGRATION_SEED", 3, scenario::run);
+    for_each_seed("MIGRATION_SEEDS", 3, scenario::run);
 }
 
 #[test]
 fn verify_names_each_planted_fault() {
-    for_each_seed("PLANTED_SEED", 2, planted::run);
+    for_each_seed("PLANTED_SEEDS", 2, planted::run);
 }

@@ -177,7 +177,7 @@ fn nothing_acknowledged_is_lost_and_nothing_deleted_returns() {
     let Some(network) = Network::new("faults", NODES) else {
         return;
     };
-    let seed = seed("FAULTS_SEED");
+    let seed = seed();
     let mut random = Random::new(seed);
     let mut cluster = Cluster::on_hosts(&network);
     cluster.set("flush", "interval_secs", "1");

@@ -84,7 +84,7 @@ fn changes_from_all_nodes_have_one_order_whatever_the_network_does() {
     };
     let cluster = Cluster::on_hosts(&network).started();
     cluster.create_database("d");
-    let mut random = Random::new(seed("PARTITION_SEED"));
+    let mut random = Random::new(seed());
     let until = Instant::now() + lasting() * 2;
     std::thread::scope(|scope| {
         for (at, url) in cluster.urls().into_iter().enumerate() {

@@ -270,7 +270,7 @@ fn a_full_disk_below_the_hints_costs_no_write() {
 
 #[test]
 fn processes_that_are_killed_lose_nothing_acknowledged() {
-    let mut random = Random::new(seed("CLUSTER_SEED"));
+    let mut random = Random::new(seed());
     let seconds = times("CLUSTER_SECONDS", 10) as u64;
     let mut cluster = Cluster::start(3);
     cluster.create_database("d");

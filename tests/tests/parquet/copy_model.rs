@@ -2,11 +2,11 @@
 //! compared with a model of the points.
 //!
 //! Every value names the tag or field that it was written to. So the test notices a value in a wrong column without
-//! repeating how the export names columns. `COPY_SEED` is the first seed, and `COPY_SEEDS` the number of seeds.
+//! repeating how the export names columns. `TEST_SEED` is the first seed, and `COPY_SEEDS` the number of seeds.
 
 use std::collections::BTreeMap;
 
-use process_tests::random::Random;
+use process_tests::random::{Random, seed_or};
 use process_tests::{setting, tools};
 use serde_json::Value;
 
@@ -319,9 +319,9 @@ impl Model {
 #[test]
 fn copy_matches_model_after_random_changes() {
     let mut engines = Engine::all();
-    let first = setting::number("COPY_SEED", 1);
+    let first = seed_or(1);
     for seed in first..first + setting::number("COPY_SEEDS", 2) {
-        eprintln!("COPY_SEED={seed}");
+        eprintln!("TEST_SEED={seed}");
         let mut model = Model::new(seed);
         for turn in 0..EXPORTS {
             for _ in 0..model.random.between(2, 7) {

@@ -312,7 +312,7 @@ fn a_disk_that_fills_up_while_the_bucket_is_away_takes_writes_again_after_it() {
     let node = place.start();
     node.client().run("CREATE DATABASE d");
     proxy.be_away(true);
-    let mut random = Random::new(seed("BUCKET_SEED"));
+    let mut random = Random::new(seed());
     let mut written = 0;
     let mut write = || {
         let lines: Vec<String> = (written..written + 1_000)

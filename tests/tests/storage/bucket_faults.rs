@@ -1,14 +1,14 @@
 //! Kills nodes while their bucket fails like a cloud service, and then reads their files from the bucket.
 //!
-//! `BUCKET_SEEDS=100` sets the number of runs (`make bucket`), `BUCKET_SEED=7` repeats a single one.
+//! `BUCKET_SEEDS=100` sets the number of runs (`make bucket`), `TEST_SEED=7` repeats a single one.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
 
 use process_tests::http_faults::HttpFaults;
-use process_tests::random::Random;
-use process_tests::{BucketService, Client, Node, Sandbox, setting, wait};
+use process_tests::random::{Random, seeds};
+use process_tests::{BucketService, Client, Node, Sandbox, wait};
 use serde_json::Value;
 
 const LIMIT: Duration = Duration::from_secs(120);
@@ -124,7 +124,7 @@ fn live(seed: u64) {
             }),
             5..=7 => {
                 if let Some(answer) = answered(node.client()) {
-                    assert_eq!(answer, expected(&points), "BUCKET_SEED={seed}");
+                    assert_eq!(answer, expected(&points), "TEST_SEED={seed}");
                     looked += 1;
                 }
             }
@@ -145,20 +145,16 @@ fn live(seed: u64) {
     let node = place.start();
     assert_eq!(answered(node.client()), Some(expected(&points)));
     let (requests, failed) = proxy.counts();
-    assert!(failed > 0 && looked > 0, "BUCKET_SEED={seed} shows nothing");
+    assert!(failed > 0 && looked > 0, "TEST_SEED={seed} shows nothing");
     eprintln!(
-        "BUCKET_SEED={seed}: {failed} of {requests} requests failed; {looked} answers meanwhile, all right"
+        "TEST_SEED={seed}: {failed} of {requests} requests failed; {looked} answers meanwhile, all right"
     );
 }
 
 #[test]
 fn whatever_the_bucket_does_nothing_is_lost_and_no_answer_is_wrong() {
-    let seeds = match setting::given("BUCKET_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..setting::number("BUCKET_SEEDS", 2),
-    };
-    for seed in seeds {
-        eprintln!("BUCKET_SEED={seed}");
+    for seed in seeds("BUCKET_SEEDS", 2) {
+        eprintln!("TEST_SEED={seed}");
         live(seed);
     }
 }

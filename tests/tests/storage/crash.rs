@@ -1,7 +1,7 @@
 //! Kills the server with SIGKILL at random times under load. Afterwards, every acknowledged point must exist exactly
 //! once, and no point that was never sent.
 //!
-//! `CRASH_ROUNDS` sets the number of rounds. `CRASH_SEED` repeats the random choices of a run, but not the interleaving
+//! `CRASH_ROUNDS` sets the number of rounds. `TEST_SEED` repeats the random choices of a run, but not the interleaving
 //! of its threads.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -168,7 +168,7 @@ fn acknowledged_points_survive_kill_9() {
         .with("flush", "interval_secs", "1")
         .with("flush", "wal_size_threshold_mb", "1")
         .with("storage", "cache_max_memory_mb", "64");
-    let mut random = Random::new(seed("CRASH_SEED"));
+    let mut random = Random::new(seed());
     let ledger = Ledger::default();
     let mut node = sandbox.start();
     node.client().run("CREATE DATABASE crash");
@@ -267,7 +267,7 @@ fn a_torn_log_keeps_a_prefix_of_the_writes() {
         Sandbox::new()
             .with("wal", "sync", "\"off\"")
             .with("flush", "interval_secs", "3600");
-    let mut random = Random::new(seed("CRASH_SEED"));
+    let mut random = Random::new(seed());
     let mut node = sandbox.start();
     node.client().run("CREATE DATABASE crash");
     let mut next = 0;

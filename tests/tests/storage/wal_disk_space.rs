@@ -1,7 +1,7 @@
 //! Checks that the WAL frees its disk space after many flushes of incompressible values, with kills in between, and
 //! that nothing is lost.
 //!
-//! `LOG_CYCLES` sets the number of flushes, `LOG_SEED` repeats the values.
+//! `LOG_CYCLES` sets the number of flushes, `TEST_SEED` repeats the values.
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ fn unflushed_bytes(node: &Node) -> u64 {
 #[test]
 fn the_log_gives_its_disk_back_cycle_after_cycle() {
     let sandbox = Sandbox::new();
-    let mut random = Random::new(seed("LOG_SEED"));
+    let mut random = Random::new(seed());
     let mut node = sandbox.start();
     node.client().run("CREATE DATABASE d");
     let mut written = 0;

@@ -1,7 +1,10 @@
-//! Decodes random and mutated bytes. `FUZZ_ITERATIONS` and `FUZZ_SEED` set their number and the seed.
+//! Decodes random and mutated bytes. `FUZZ_ITERATIONS` and `TEST_SEED` set their number and the seed.
 
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
+
+use test_support::random::{Random, seed};
+use test_support::setting;
 
 use crate::block::Points;
 use crate::codec::MOST_VALUES;
@@ -14,49 +17,31 @@ use crate::tombstones::Tombstones;
 use crate::tsm::TsmFile;
 use crate::{FieldType, Strings, Values, encode, schema};
 
-struct Random(u64);
-
-impl Random {
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+/// Random bytes, or valid ones with some changes.
+fn mutated_bytes(random: &mut Random, valid: &[u8]) -> Vec<u8> {
+    if random.below(4) == 0 {
+        return (0..random.below(40))
+            .map(|_| random.next_u64() as u8)
+            .collect();
     }
-
-    fn below(&mut self, end: usize) -> usize {
-        (self.next() % end.max(1) as u64) as usize
-    }
-
-    /// Random bytes, or valid ones with some changes.
-    fn bytes(&mut self, valid: &[u8]) -> Vec<u8> {
-        if self.below(4) == 0 {
-            return (0..self.below(40)).map(|_| self.next() as u8).collect();
+    let mut bytes = valid.to_vec();
+    for _ in 0..1 + random.below(4) {
+        let at = random.below(bytes.len() + 1);
+        let end = (at + random.below(9)).min(bytes.len());
+        match random.below(4) {
+            0 => bytes.truncate(at),
+            1 => drop(bytes.drain(at..end)),
+            2 => drop(bytes.splice(at..at, [0, 0xff, random.next_u64() as u8])),
+            _ => bytes[at..end].fill_with(|| random.next_u64() as u8),
         }
-        let mut bytes = valid.to_vec();
-        for _ in 0..1 + self.below(4) {
-            let at = self.below(bytes.len() + 1);
-            let end = (at + self.below(9)).min(bytes.len());
-            match self.below(4) {
-                0 => bytes.truncate(at),
-                1 => drop(bytes.drain(at..end)),
-                2 => drop(bytes.splice(at..at, [0, 0xff, self.next() as u8])),
-                _ => bytes[at..end].fill_with(|| self.next() as u8),
-            }
-        }
-        bytes
     }
+    bytes
 }
 
 /// Gives `check` as many inputs as are asked for, or `usual` ones.
 fn fuzz(usual: u64, mut check: impl FnMut(&mut Random)) {
-    let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());
-    let clock = std::time::UNIX_EPOCH.elapsed();
-    let clock = clock.map_or(0, |time| time.as_nanos() as u64);
-    let seed = number("FUZZ_SEED").unwrap_or(clock);
-    println!("FUZZ_SEED={seed}");
-    let mut random = Random(seed);
-    for _ in 0..number("FUZZ_ITERATIONS").unwrap_or(usual) {
+    let mut random = Random::new(seed());
+    for _ in 0..setting::number("FUZZ_ITERATIONS", usual) {
         check(&mut random);
     }
 }
@@ -88,7 +73,7 @@ fn any_block_is_decoded_without_a_panic() {
     let mut buffer = Vec::new();
     fuzz(200_000, |random| {
         let kind = random.below(blocks.len());
-        let block = random.bytes(&blocks[kind]);
+        let block = mutated_bytes(random, &blocks[kind]);
         let points = &mut points[kind];
         if points.decode(&block, &mut buffer).is_ok() {
             assert_eq!(points.times.len(), points.values.len());
@@ -105,7 +90,7 @@ fn any_log_is_read_without_a_panic() {
     segment.extend(encode::log_delete(&["m,t=a#!~#v"], 1, 5000));
     segment.extend(encode::log_entry(2, b"m,t=a#!~#v\nm#!~#v"));
     fuzz(20_000, |random| {
-        let segment = random.bytes(&segment);
+        let segment = mutated_bytes(random, &segment);
         let mut log = LogReader::default();
         log.segment(
             "_00001.wal".as_ref(),
@@ -147,13 +132,13 @@ fn any_tsm_file_is_read_without_a_panic() {
     let own = tempfile::tempfile().expect("a file");
     fuzz(20_000, |random| {
         let bytes = match random.below(3) {
-            0 => random.bytes(&file),
+            0 => mutated_bytes(random, &file),
             _ => change_behind_checksums(random, &file, &sizes),
         };
         own.set_len(bytes.len() as u64).expect("a length");
         own.write_all_at(&bytes, 0).expect("its content");
         let file = own.try_clone().expect("the file");
-        let (tombstones, _) = Tombstones::read(&random.bytes(&deleted)[..]);
+        let (tombstones, _) = Tombstones::read(&mutated_bytes(random, &deleted)[..]);
         if let Ok(file) = TsmFile::new("1-1.tsm".into(), file, 0, tombstones) {
             read_all(Files::new(
                 vec![file],
@@ -171,11 +156,11 @@ fn change_behind_checksums(random: &mut Random, file: &[u8], sizes: &[usize]) ->
     let number = random.below(sizes.len());
     let start = 5 + sizes[..number].iter().sum::<usize>();
     let (checksum, block) = file[start..start + sizes[number]].split_at_mut(4);
-    block[random.below(block.len())] = random.next() as u8;
+    block[random.below(block.len())] = random.next_u64() as u8;
     checksum.copy_from_slice(&crc32fast::hash(block).to_be_bytes());
     let index = 5 + sizes.iter().sum::<usize>();
     let place = index + random.below(file.len() - index);
-    file[place] = random.next() as u8;
+    file[place] = random.next_u64() as u8;
     file
 }
 
@@ -198,10 +183,13 @@ fn any_other_file_is_read_without_a_panic() {
     let tombstones = encode::tombstones(&[("m,t=a#!~#v", 1, 2), ("m,t=b#!~#v", 3, 4)]);
     let key = r"m\ 1,a\=b=c\,d,e=f\ g";
     fuzz(20_000, |random| {
-        Tombstones::read(&random.bytes(&tombstones)[..]);
-        let key = random.bytes(key.as_bytes());
+        Tombstones::read(&mutated_bytes(random, &tombstones)[..]);
+        let key = mutated_bytes(random, key.as_bytes());
         SeriesKey::parse(&String::from_utf8_lossy(&key));
-        let schema = schema::read(&random.bytes(b"\x2a\x05\x0a\x01m\x12\x00\x32\x03\x0a\x01u"));
+        let schema = schema::read(&mutated_bytes(
+            random,
+            b"\x2a\x05\x0a\x01m\x12\x00\x32\x03\x0a\x01u",
+        ));
         drop(schema);
     });
 }

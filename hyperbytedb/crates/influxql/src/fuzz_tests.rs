@@ -1,7 +1,8 @@
 //! Parses mutated statements. Each must yield a tree or an error, never a panic, and each tree must survive printing
 //! and parsing.
 
-use std::time::SystemTime;
+use test_support::random::{Random, seed};
+use test_support::setting;
 
 use crate::ast::Statement;
 use crate::{
@@ -80,45 +81,33 @@ const SNIPPETS: &[&str] = &[
 const DEEP_EVERY: usize = 5_000;
 const DEEP: usize = 10_000;
 
-/// A Xorshift generator. The seed determines the whole run.
-struct Random(u64);
+fn pick<'a>(random: &mut Random, from: &[&'a str]) -> &'a str {
+    from[random.below(from.len())]
+}
 
-impl Random {
-    fn below(&mut self, limit: usize) -> usize {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        usize::try_from(self.0 % (limit.max(1) as u64)).unwrap_or(0)
-    }
-
-    fn pick<'a>(&mut self, from: &[&'a str]) -> &'a str {
-        from[self.below(from.len())]
-    }
-
-    fn mutated(&mut self) -> String {
-        let mut chars: Vec<char> = self.pick(SEEDS).chars().collect();
-        for _ in 0..=self.below(4) {
-            let at = self.below(chars.len() + 1);
-            let to = (at + self.below(12)).min(chars.len());
-            match self.below(4) {
-                0 => drop(chars.drain(at..to)),
-                1 => drop(chars.splice(at..at, self.pick(SNIPPETS).chars())),
-                2 => drop(chars.splice(at..to, self.pick(SNIPPETS).chars())),
-                _ => {
-                    let other: Vec<char> = self.pick(SEEDS).chars().collect();
-                    let from = self.below(other.len());
-                    chars.truncate(at);
-                    chars.extend(&other[from..]);
-                }
+fn mutated(random: &mut Random) -> String {
+    let mut chars: Vec<char> = pick(random, SEEDS).chars().collect();
+    for _ in 0..=random.below(4) {
+        let at = random.below(chars.len() + 1);
+        let to = (at + random.below(12)).min(chars.len());
+        match random.below(4) {
+            0 => drop(chars.drain(at..to)),
+            1 => drop(chars.splice(at..at, pick(random, SNIPPETS).chars())),
+            2 => drop(chars.splice(at..to, pick(random, SNIPPETS).chars())),
+            _ => {
+                let other: Vec<char> = pick(random, SEEDS).chars().collect();
+                let from = random.below(other.len());
+                chars.truncate(at);
+                chars.extend(&other[from..]);
             }
         }
-        if self.below(DEEP_EVERY) == 0 {
-            let at = self.below(chars.len() + 1);
-            let deep = self.pick(SNIPPETS).repeat(DEEP);
-            chars.splice(at..at, deep.chars());
-        }
-        chars.into_iter().collect()
     }
+    if random.below(DEEP_EVERY) == 0 {
+        let at = random.below(chars.len() + 1);
+        let deep = pick(random, SNIPPETS).repeat(DEEP);
+        chars.splice(at..at, deep.chars());
+    }
+    chars.into_iter().collect()
 }
 
 fn exercise(text: &str) {
@@ -147,16 +136,9 @@ fn exercise(text: &str) {
 
 #[test]
 fn mutated_texts_do_not_panic() {
-    let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());
-    let iterations = number("FUZZ_ITERATIONS").unwrap_or(ITERATIONS);
-    let seed = number("FUZZ_SEED").unwrap_or_else(|| {
-        let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-        since.map_or(1, |since| since.as_nanos() as u64)
-    });
-    println!("FUZZ_SEED={seed}");
-    let mut random = Random(seed.max(1));
-    for _ in 0..iterations {
-        let text = random.mutated();
+    let mut random = Random::new(seed());
+    for _ in 0..setting::number("FUZZ_ITERATIONS", ITERATIONS) {
+        let text = mutated(&mut random);
         let outcome = std::panic::catch_unwind(|| exercise(&text));
         let shown: String = text.chars().take(2_000).collect();
         assert!(outcome.is_ok(), "{shown:?}");

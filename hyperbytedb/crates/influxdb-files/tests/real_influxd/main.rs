@@ -157,10 +157,9 @@ fn answered(server: &Server) -> Content {
     content
 }
 
-/// `FUZZ_SEED` tries other cases.
+/// `TEST_SEED` tries other cases.
 fn seeded_rng() -> StdRng {
-    let seed = std::env::var("FUZZ_SEED").map_or(1, |seed| seed.parse().expect("a number"));
-    StdRng::seed_from_u64(seed)
+    StdRng::seed_from_u64(test_support::random::seed_or(1))
 }
 
 fn open_path(path: &Path) -> Result<History, Error> {

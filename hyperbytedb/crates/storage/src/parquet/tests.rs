@@ -17,6 +17,7 @@ use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterVersi
 use parquet::schema::types::ColumnPath;
 use points::{FieldType, TagSet};
 use proptest::prelude::*;
+use test_support::random::Random;
 
 use super::access::DataFiles;
 use super::encoding::compression;
@@ -32,19 +33,6 @@ use crate::parquet::read::Reading;
 use crate::rows::{Column, Rows, Versions};
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex, encode_key};
-
-/// Pseudo-random numbers from a seed.
-struct Dice(u64);
-
-impl Dice {
-    fn below(&mut self, end: u64) -> u64 {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1);
-        (self.0 >> 33) % end
-    }
-}
 
 /// The properties of a test's values.
 #[derive(Debug, Clone, Copy)]
@@ -76,14 +64,14 @@ fn columns() -> Vec<ColumnDef> {
 
 /// One column of each kind: a random walk, counters, few decimals, full floats, texts, flags, and noise with two
 /// decimals.
-fn values(at: usize, rows: usize, shape: Shape, dice: &mut Dice) -> ArrayRef {
+fn values(at: usize, rows: usize, shape: Shape, dice: &mut Random) -> ArrayRef {
     let mut value = 50_i64;
-    let mut next = |dice: &mut Dice| {
-        value = value.wrapping_add(dice.below(7) as i64 - 3);
-        if dice.below(500) == 0 {
-            value = dice.below(u64::MAX) as i64;
+    let mut next = |dice: &mut Random| {
+        value = value.wrapping_add(dice.below_u64(7) as i64 - 3);
+        if dice.below_u64(500) == 0 {
+            value = dice.below_u64(u64::MAX) as i64;
         }
-        (dice.below(10) >= shape.nulls).then_some(value)
+        (dice.below_u64(10) >= shape.nulls).then_some(value)
     };
     let walk: Vec<Option<i64>> = (0..rows).map(|_| next(dice)).collect();
     let walk = walk.into_iter();
@@ -95,8 +83,10 @@ fn values(at: usize, rows: usize, shape: Shape, dice: &mut Dice) -> ArrayRef {
                 .collect::<Float64Array>(),
         ),
         3 => Arc::new(
-            walk.map(|v| v.map(|v| (v.unsigned_abs() as f64).sqrt() + dice.below(1 << 30) as f64))
-                .collect::<Float64Array>(),
+            walk.map(|v| {
+                v.map(|v| (v.unsigned_abs() as f64).sqrt() + dice.below_u64(1 << 30) as f64)
+            })
+            .collect::<Float64Array>(),
         ),
         4 => Arc::new(
             walk.map(|v| v.map(|v| format!("text {}", v % 50)))
@@ -107,21 +97,21 @@ fn values(at: usize, rows: usize, shape: Shape, dice: &mut Dice) -> ArrayRef {
                 .collect::<BooleanArray>(),
         ),
         _ => Arc::new(
-            walk.map(|v| v.map(|_| dice.below(10_001) as f64 / 100.0))
+            walk.map(|v| v.map(|_| dice.below_u64(10_001) as f64 / 100.0))
                 .collect::<Float64Array>(),
         ),
     }
 }
 
 fn rows_of(lengths: &[usize], shape: Shape, index: &mut SeriesIndex) -> Rows {
-    let mut dice = Dice(shape.seed);
+    let mut dice = Random::new(shape.seed);
     let (mut series, mut times) = (Vec::new(), Vec::new());
     for (host, length) in lengths.iter().enumerate() {
         let tags = TagSet(vec![("host".into(), format!("{host:03}"))]);
         let (id, _) = index.insert(&encode_key(&tags));
         series.extend(std::iter::repeat_n(id, *length));
-        let start = dice.below(1_000) as i64;
-        let uneven = dice.below(2) as i64;
+        let start = dice.below_u64(1_000) as i64;
+        let uneven = dice.below_u64(2) as i64;
         times.extend((0..*length as i64).map(|at| start + at * 10 + uneven * (at * at % 7)));
     }
     let rows = times.len();
@@ -131,7 +121,7 @@ fn rows_of(lengths: &[usize], shape: Shape, index: &mut SeriesIndex) -> Rows {
         value_versions: None,
     });
     let columns: Vec<Column> = columns.collect();
-    let version = |dice: &mut Dice| Version(1_000 + dice.below(50));
+    let version = |dice: &mut Random| Version(1_000 + dice.below_u64(50));
     let versions = if shape.keep_versions {
         Versions::Each((0..rows).map(|_| version(&mut dice)).collect())
     } else {
@@ -200,7 +190,7 @@ fn check_ours(
     entry: &FileEntry,
     rows: &Rows,
     index: &SeriesIndex,
-    dice: &mut Dice,
+    dice: &mut Random,
 ) {
     let footer = data.footer(entry).unwrap();
     let wanted: Vec<(u32, String)> = (0..TYPES.len())
@@ -208,14 +198,14 @@ fn check_ours(
         .collect();
     let last = rows.times.iter().max().copied().unwrap_or(0);
     for turn in 0..6 {
-        let mut ends = [(); 2].map(|()| dice.below(last as u64 + 20) as i64);
+        let mut ends = [(); 2].map(|()| dice.below_u64(last as u64 + 20) as i64);
         ends.sort_unstable();
         let time = if turn == 0 {
             (i64::MIN, i64::MAX)
         } else {
             (ends[0], ends[1])
         };
-        let some: SeriesSet = index.ids().filter(|_| dice.below(3) > 0).collect();
+        let some: SeriesSet = index.ids().filter(|_| dice.below_u64(3) > 0).collect();
         let some = (turn % 2 == 1).then_some(some);
         let chosen = select_rows(&footer, time, index, some.as_ref());
         let read = data
@@ -277,7 +267,7 @@ fn check(lengths: &[usize], shape: Shape) {
     };
     let entry = data.write(&contents).unwrap();
     let path = data.local_path(&entry);
-    let mut dice = Dice(shape.seed ^ 1);
+    let mut dice = Random::new(shape.seed ^ 1);
     check_library(&path, &rows);
     check_ours(&data, &entry, &rows, &index, &mut dice);
     let before = FileEntry {

@@ -11,8 +11,8 @@ use storage::{
     ReplicateRequest, SeriesPredicate, StorageError, TableName, Version, WriteRequest,
 };
 use tempfile::TempDir;
+use test_support::random::{Random, seeds};
 
-use crate::chance::{Dice, seeds};
 use crate::changes::Changes;
 use crate::common::{
     Clocks, Seen, Value, batch, block_on, files_below, float, open, seen, seen_of, table, write,
@@ -64,7 +64,7 @@ impl Written {
 struct World {
     engines: Vec<Engine>,
     directories: Vec<TempDir>,
-    dice: Dice,
+    dice: Random,
     clocks: Clocks,
     order: Vec<(OrderedEntry, Names)>,
     /// In the order of their versions, without deleted ones.
@@ -76,7 +76,7 @@ impl World {
         let mut world = Self {
             engines: Vec::new(),
             directories: (0..nodes).map(|_| tempfile::tempdir().unwrap()).collect(),
-            dice: Dice(seed),
+            dice: Random::new(seed),
             clocks: Clocks::new(1_700_000_000_000_000_000),
             order: Vec::new(),
             values: Vec::new(),
@@ -331,7 +331,7 @@ impl World {
             let found = seen_of(&self.engines[at], &name, ALWAYS);
             assert_eq!(
                 found, expected,
-                "DAMAGE_SEED={seed}: {measurement} on node {at}"
+                "TEST_SEED={seed}: {measurement} on node {at}"
             );
         }
     }
@@ -362,7 +362,7 @@ fn sums(engine: &Engine) -> BTreeSet<(TableName, u128)> {
 
 #[test]
 fn a_node_alone_follows_the_model_at_every_step() {
-    for seed in seeds() {
+    for seed in seeds("DAMAGE_SEEDS", 40) {
         let mut world = World::new(seed, 1);
         for number in 0..STEPS {
             world.step(number);
@@ -373,7 +373,7 @@ fn a_node_alone_follows_the_model_at_every_step() {
 
 #[test]
 fn nodes_converge_whenever_they_learn_of_changes() {
-    for seed in seeds() {
+    for seed in seeds("DAMAGE_SEEDS", 40) {
         let mut world = World::new(seed, 3);
         (0..STEPS).for_each(|number| world.step(number));
         // Before this node knows the last names.
@@ -385,7 +385,7 @@ fn nodes_converge_whenever_they_learn_of_changes() {
             }
             world.check(at, seed);
             engine.flush().unwrap();
-            assert_eq!(sums(engine), sums(&world.engines[0]), "DAMAGE_SEED={seed}");
+            assert_eq!(sums(engine), sums(&world.engines[0]), "TEST_SEED={seed}");
             engine.compact(None).unwrap();
             world.check(at, seed);
         }

@@ -7,8 +7,8 @@ use std::time::{Duration, SystemTime};
 
 use storage::backup::recover;
 use storage::{Engine, EngineConfig, StorageError};
+use test_support::random::{Random, seeds};
 
-use crate::chance::{Dice, seeds};
 use crate::common::{
     Clocks, Seen, batch, copy, delete, files_below, float, of_host, open, seen, write,
 };
@@ -63,7 +63,7 @@ pub fn records(meta: &Path) -> Vec<PathBuf> {
 }
 
 /// Damages the catalog in a random way, and returns a description.
-fn damage(dice: &mut Dice, directory: &Path, before: &Path) -> String {
+fn damage(dice: &mut Random, directory: &Path, before: &Path) -> String {
     let meta = directory.join("meta");
     let files = records(&meta);
     let file = &files[dice.below(files.len())];
@@ -132,11 +132,15 @@ fn a_damaged_catalog_costs_no_point() {
         killed.points.len(),
         2 * DAYS as usize + (DAYS - DAYS / 2 - 1) as usize
     );
-    for seed in seeds() {
+    for seed in seeds("DAMAGE_SEEDS", 40) {
         let directory = tempfile::tempdir().unwrap();
         copy(killed.now.path(), directory.path());
-        let what = damage(&mut Dice(seed), directory.path(), killed.before.path());
-        let what = format!("DAMAGE_SEED={seed}: {what}");
+        let what = damage(
+            &mut Random::new(seed),
+            directory.path(),
+            killed.before.path(),
+        );
+        let what = format!("TEST_SEED={seed}: {what}");
         let engine = start(directory.path(), &what);
         let found = seen(&engine, "m");
         let missing = killed.points.keys().filter(|key| !found.contains_key(*key));

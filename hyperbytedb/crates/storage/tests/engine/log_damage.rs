@@ -4,9 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use storage::{Engine, EngineConfig, FeedConfig};
+use test_support::random::{Random, seeds};
 
 use crate::catalog_damage::records;
-use crate::chance::{Dice, seeds};
 use crate::common::{batch, copy, files_below, float, open, seen, write};
 
 const POINTS: i64 = 1_000;
@@ -66,7 +66,7 @@ fn a_bad_sector_of_the_log_costs_what_was_in_its_block_and_is_told() {
 
 /// Damages a file of the WAL in a random way, and returns a description. The last entries stay, since a WAL without
 /// them looks the same as after a power loss before they were acknowledged.
-fn damage_somewhere(dice: &mut Dice, directory: &Path) -> String {
+fn damage_somewhere(dice: &mut Random, directory: &Path) -> String {
     const SECTOR: usize = 512;
     let files = records(&directory.join("wal"));
     let file = &files[dice.below(files.len())];
@@ -96,11 +96,11 @@ fn whatever_is_damaged_no_point_is_missing_unless_it_is_told() {
     let directory = tempfile::tempdir().unwrap();
     let home = directory.path().join("node");
     killed(&home);
-    for seed in seeds() {
+    for seed in seeds("DAMAGE_SEEDS", 40) {
         let tried = tempfile::tempdir().unwrap();
         copy(&home, tried.path());
-        let what = damage_somewhere(&mut Dice(seed), tried.path());
-        let what = format!("DAMAGE_SEED={seed}: {what}");
+        let what = damage_somewhere(&mut Random::new(seed), tried.path());
+        let what = format!("TEST_SEED={seed}: {what}");
         match Engine::open(EngineConfig::in_directory(tried.path())) {
             Err(refused) => {
                 let text = refused.to_string();

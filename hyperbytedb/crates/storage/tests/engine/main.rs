@@ -8,7 +8,6 @@ mod anti_entropy;
 mod backfills;
 mod backup;
 mod catalog_damage;
-mod chance;
 mod changes;
 mod common;
 mod compaction;

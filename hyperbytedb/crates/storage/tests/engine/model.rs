@@ -3,7 +3,7 @@
 //! these, stops before any effect, and restarts. Other steps may run in the middle of a flush or a compaction. The
 //! visible points must always match the map.
 //!
-//! `MODEL_SEEDS` sets the number of histories, `MODEL_SEED` the first seed, and `MODEL_STEPS` the steps of each. The
+//! `MODEL_SEEDS` sets the number of histories, `TEST_SEED` the first seed, and `MODEL_STEPS` the steps of each. The
 //! same histories must notice if the engine breaks any of the rules for compaction.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +24,8 @@ use storage::{
     Engine, EngineConfig, Environment, MeasurementScope, MonotonicClock, Origin, PolicyChange,
     ReadView, SeriesPredicate, TableName, WriteRequest,
 };
+use test_support::random::{Random, seed_or};
+use test_support::setting::number;
 
 use crate::changes::{Changes, Delete};
 use crate::common::{HandClock, HandTicks, Value, batch, block_on, hand_clock, host_of};
@@ -39,21 +41,12 @@ const HOSTS: [&str; 4] = ["a", "b", "c", "d"];
 /// The last one is also a tag key.
 const FIELDS: [&str; 3] = ["v", "w", "x"];
 
-fn number(name: &str, default: u64) -> u64 {
-    let text = std::env::var(name).ok();
-    text.and_then(|text| text.parse().ok()).unwrap_or(default)
-}
-
-/// Pseudo-random numbers from a seed.
-struct Dice(u64);
+/// Signed random numbers. The seeds of the regression tests depend on this exact sequence.
+struct Dice(Random);
 
 impl Dice {
     fn below(&mut self, end: i64) -> i64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ mixed >> 30).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94D0_49BB_1331_11EB);
-        ((mixed ^ mixed >> 31) >> 1) as i64 % end.max(1)
+        (self.0.next_u64() >> 1) as i64 % end.max(1)
     }
 
     fn of<'a, T>(&mut self, list: &'a [T]) -> &'a T {
@@ -677,7 +670,7 @@ impl Life<'_> {
 /// Runs the history of a seed, and returns a description of the first error.
 fn live(seed: u64, steps: u64, broken: Option<Rule>) -> Result<(), String> {
     let directory = tempfile::tempdir().unwrap();
-    let mut dice = Dice(seed);
+    let mut dice = Dice(Random::new(seed));
     let mut life = Life {
         directory: directory.path(),
         keep_versions: broken.is_none() && seed.is_multiple_of(3),
@@ -704,14 +697,14 @@ fn live(seed: u64, steps: u64, broken: Option<Rule>) -> Result<(), String> {
         // Shown when the test fails.
         eprintln!("{text}");
         let lived = life.live(step, &mut dice).and_then(|()| life.check());
-        lived.map_err(|error| format!("MODEL_SEED={seed}, {text}: {error}"))?;
+        lived.map_err(|error| format!("TEST_SEED={seed}, {text}: {error}"))?;
     }
     Ok(())
 }
 
 #[test]
 fn what_is_seen_is_what_was_written_whatever_happens() {
-    let (first, steps) = (number("MODEL_SEED", 1), number("MODEL_STEPS", 120));
+    let (first, steps) = (seed_or(1), number("MODEL_STEPS", 120));
     for seed in first..first + number("MODEL_SEEDS", 12) {
         if let Err(error) = live(seed, steps, None) {
             panic!("{error}");

@@ -1,7 +1,7 @@
 //! Simulates a power loss before the N-th durable effect, for every N of a scenario. Any part of the unsynced data may
 //! be lost, file by file and name by name. Acknowledged writes must survive.
 //!
-//! `POWER_SEED` repeats one random loss, and `POWER_LOSSES` sets the number of losses tried at each effect.
+//! `TEST_SEED` repeats one random loss, and `POWER_LOSSES` sets the number of losses tried at each effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, OpenOptions};
@@ -14,6 +14,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use storage::faults::{FaultInjector, Synced};
 use storage::{Engine, EngineConfig, Environment, Result};
+use test_support::random::{Random, seed_or};
+use test_support::setting::number;
 
 use crate::changes::Changes;
 use crate::common::hand_clock;
@@ -80,42 +82,29 @@ fn logs(database: &Path) -> Vec<PathBuf> {
     logs
 }
 
-/// Pseudo-random numbers from a seed.
-struct Dice(u64);
-
-impl Dice {
-    fn below(&mut self, end: u64) -> u64 {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % end.max(1)
-    }
-
-    /// A length between the two, often equal to one of them.
-    fn length(&mut self, durable: u64, written: u64) -> u64 {
-        match self.below(3) {
-            0 => durable,
-            1 => written,
-            _ => durable + self.below(written - durable + 1),
-        }
+/// A length between the two, often equal to one of them.
+fn surviving_length(dice: &mut Random, durable: u64, written: u64) -> u64 {
+    match dice.below(3) {
+        0 => durable,
+        1 => written,
+        _ => dice.between(durable, written),
     }
 }
 
 impl Durable {
     /// Removes data that is not durable from the disk, completely or in part.
-    fn lose(&self, config: &EngineConfig, dice: &mut Dice) {
+    fn lose(&self, config: &EngineConfig, dice: &mut Random) {
         self.lose_names(&config.data_dir, dice);
         for database in [&config.wal_dir, &config.meta_dir] {
             for log in logs(database) {
                 let written = fs::metadata(&log).unwrap().len();
                 let durable = self.logs.get(&log).copied().unwrap_or(0);
-                cut(&log, dice.length(durable.min(written), written));
+                cut(&log, surviving_length(dice, durable.min(written), written));
             }
         }
     }
 
-    fn lose_names(&self, directory: &Path, dice: &mut Dice) {
+    fn lose_names(&self, directory: &Path, dice: &mut Random) {
         let synced = self.names.get(directory);
         for path in entries(directory) {
             let is_durable = synced.is_some_and(|names| names.get(&path) == Some(&inode(&path)));
@@ -128,7 +117,7 @@ impl Durable {
                 self.lose_names(&path, dice);
             } else if !self.files.contains(&inode(&path)) {
                 let written = fs::metadata(&path).unwrap().len();
-                cut(&path, dice.length(0, written));
+                cut(&path, surviving_length(dice, 0, written));
             }
         }
     }
@@ -160,14 +149,9 @@ fn open(directory: &Path, effects: i64) -> (Result<Engine>, Arc<Disk>) {
     (Engine::open_with(config(directory), environment), disk)
 }
 
-fn number(name: &str, default: u64) -> u64 {
-    let text = std::env::var(name).ok();
-    text.and_then(|text| text.parse().ok()).unwrap_or(default)
-}
-
 #[test]
 fn a_power_loss_before_any_effect_loses_nothing_acknowledged() {
-    let first = number("POWER_SEED", 1);
+    let first = seed_or(1);
     for seed in first..first + number("POWER_LOSSES", 2) {
         let mut after = 0;
         while !survives(after, seed) {
@@ -179,7 +163,7 @@ fn a_power_loss_before_any_effect_loses_nothing_acknowledged() {
 
 /// Runs the scenario up to a number of effects and cuts the power; returns true if the scenario was completed.
 fn survives(after: i64, seed: u64) -> bool {
-    eprintln!("POWER_SEED={seed}, {after} effects");
+    eprintln!("TEST_SEED={seed}, {after} effects");
     let directory = tempfile::tempdir().unwrap();
     let mut expected = both();
     let (engine, disk) = open(directory.path(), after);
@@ -187,7 +171,7 @@ fn survives(after: i64, seed: u64) -> bool {
         scenario(&engine, &mut expected);
         drop(engine);
     }
-    let mut dice = Dice(seed.wrapping_mul(1_000_003) + after as u64);
+    let mut dice = Random::new(seed.wrapping_mul(1_000_003) + after as u64);
     let complete = disk.0.lock().effects_left > 0;
     disk.0.lock().lose(&config(directory.path()), &mut dice);
     for _ in 0..2 {

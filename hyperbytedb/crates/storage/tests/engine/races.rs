@@ -1,7 +1,7 @@
 //! Runs writes concurrently with deletes and drops of their measurements. No write may fail because of that, and every
 //! stored point that is not deleted must be visible.
 //!
-//! `RACE_SECONDS` sets the duration, and `RACE_SEED` repeats the choices (not the interleaving).
+//! `RACE_SECONDS` sets the duration, and `TEST_SEED` repeats the choices (not the interleaving).
 
 use std::sync::Barrier;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use crate::changes::Changes;
 use crate::common::{Value, batch, delete, of_host, open, table, write_from};
 use storage::{Engine, Origin, SeriesPredicate};
+use test_support::random::seed_or;
 
 const WRITERS: u64 = 5;
 const DROPPERS: u64 = 3;
@@ -22,13 +23,6 @@ fn seconds() -> u64 {
     text.and_then(|text| text.parse().ok()).unwrap_or(2)
 }
 
-fn seed() -> u64 {
-    let text = std::env::var("RACE_SEED").ok();
-    let seed = text.and_then(|text| text.parse().ok()).unwrap_or(1);
-    eprintln!("RACE_SEED={seed}");
-    seed
-}
-
 /// Runs `write` in some threads and `drop` in others, and `check` whenever all of them pause.
 fn race(
     write: impl Fn(u64, u64) + Sync,
@@ -36,7 +30,7 @@ fn race(
     check: impl Fn() + Sync,
 ) -> u64 {
     let until = Instant::now() + Duration::from_secs(seconds());
-    let (seed, done, next) = (seed(), AtomicBool::new(false), AtomicU64::new(1));
+    let (seed, done, next) = (seed_or(1), AtomicBool::new(false), AtomicU64::new(1));
     let gate = Barrier::new((WRITERS + DROPPERS) as usize);
     std::thread::scope(|scope| {
         for thread in 0..WRITERS + DROPPERS {

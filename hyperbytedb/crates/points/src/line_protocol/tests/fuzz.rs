@@ -1,22 +1,9 @@
-//! Decodes random and mutated bodies. `FUZZ_ITERATIONS` and `FUZZ_SEED` set their number and the seed.
+//! Decodes random and mutated bodies. `FUZZ_ITERATIONS` and `TEST_SEED` set their number and the seed.
+
+use test_support::random::{Random, seed};
+use test_support::setting;
 
 use super::*;
-
-/// A random number generator without dependencies.
-struct Random(u64);
-
-impl Random {
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
-    }
-
-    fn below(&mut self, end: usize) -> usize {
-        (self.next() % end.max(1) as u64) as usize
-    }
-}
 
 const PARTS: [&[u8]; 32] = [
     b"m",
@@ -107,15 +94,8 @@ fn check(body: &[u8]) {
 
 #[test]
 fn any_body_is_decoded_without_a_panic() {
-    let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());
-    let iterations = number("FUZZ_ITERATIONS").unwrap_or(200_000);
-    let clock = std::time::UNIX_EPOCH
-        .elapsed()
-        .map_or(0, |time| time.as_nanos() as u64);
-    let seed = number("FUZZ_SEED").unwrap_or(clock);
-    println!("FUZZ_SEED={seed}");
-    let mut random = Random(seed);
-    for _ in 0..iterations {
+    let mut random = Random::new(seed());
+    for _ in 0..setting::number("FUZZ_ITERATIONS", 200_000) {
         let body = body(&mut random);
         check(&body);
     }

@@ -6,6 +6,7 @@ use std::path::Path;
 use arrow_array::{Array, ArrayRef, Float64Array, Int64Array, StringArray};
 use points::{FieldType, TagSet};
 use proptest::prelude::*;
+use test_support::random::Random;
 
 use super::*;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate, Tombstone};
@@ -15,19 +16,6 @@ use crate::parquet::read::Reading;
 use crate::parquet::writer::{FieldColumn, FileContents, FileSpec, tag_columns};
 use crate::rows::{Column, Versions};
 use crate::series::{SeriesIndex, encode_key};
-
-/// Pseudo-random numbers from a seed.
-struct Dice(u64);
-
-impl Dice {
-    fn below(&mut self, end: u64) -> u64 {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % end.max(1)
-    }
-}
 
 const HOSTS: usize = 9;
 
@@ -49,24 +37,29 @@ fn columns() -> Vec<ColumnDef> {
 }
 
 /// The rows of one write: some hosts at a few different times, and one host at very many.
-fn batch(version: u64, long: bool, dice: &mut Dice) -> Rows {
+fn batch(version: u64, long: bool, dice: &mut Random) -> Rows {
     let (mut series, mut times) = (Vec::new(), Vec::new());
     for id in 0..HOSTS as SeriesId {
-        if dice.below(3) == 0 {
+        if dice.below_u64(3) == 0 {
             continue;
         }
         let many = long && id == 4;
-        let count = if many { 9_000 + dice.below(9_000) } else { 6 };
-        let mut time = dice.below(if many { 12_000 } else { 30 }) as i64;
+        let count = if many {
+            9_000 + dice.below_u64(9_000)
+        } else {
+            6
+        };
+        let mut time = dice.below_u64(if many { 12_000 } else { 30 }) as i64;
         for _ in 0..count {
             series.push(id);
             times.push(time);
-            time += 1 + dice.below(2) as i64;
+            time += 1 + dice.below_u64(2) as i64;
         }
     }
     let rows = times.len();
-    let some = |dice: &mut Dice, nulls| -> Vec<Option<i64>> {
-        let value = |dice: &mut Dice| (dice.below(10) >= nulls).then(|| dice.below(5) as i64);
+    let some = |dice: &mut Random, nulls| -> Vec<Option<i64>> {
+        let value =
+            |dice: &mut Random| (dice.below_u64(10) >= nulls).then(|| dice.below_u64(5) as i64);
         (0..rows).map(|_| value(dice)).collect()
     };
     let mut floats = some(dice, 3);
@@ -98,9 +91,9 @@ fn batch(version: u64, long: bool, dice: &mut Dice) -> Rows {
 }
 
 /// The merged rows of some writes, as left by a flush or a compaction.
-fn source(long: bool, dice: &mut Dice) -> Rows {
-    let batches: Vec<Rows> = (0..1 + dice.below(3))
-        .map(|_| batch(1 + dice.below(40), long, dice))
+fn source(long: bool, dice: &mut Random) -> Rows {
+    let batches: Vec<Rows> = (0..1 + dice.below_u64(3))
+        .map(|_| batch(1 + dice.below_u64(40), long, dice))
         .collect();
     let batches: Vec<&Rows> = batches.iter().collect();
     merge(&batches, &MergeOptions::default())
@@ -115,24 +108,24 @@ fn unversioned(mut rows: Rows) -> Rows {
     rows
 }
 
-fn tombstone(dice: &mut Dice) -> Arc<DatabaseTombstone> {
-    let from = dice.below(40) as i64;
-    let series = match dice.below(2) {
+fn tombstone(dice: &mut Random) -> Arc<DatabaseTombstone> {
+    let from = dice.below_u64(40) as i64;
+    let series = match dice.below_u64(2) {
         0 => SeriesPredicate::All,
-        _ => SeriesPredicate::Equal("host".into(), format!("h{}", dice.below(HOSTS as u64))),
+        _ => SeriesPredicate::Equal("host".into(), format!("h{}", dice.below_u64(HOSTS as u64))),
     };
     let tombstone = Tombstone {
         floor: Version::ZERO,
         renamed: Default::default(),
-        version: Version(dice.below(42)),
+        version: Version(dice.below_u64(42)),
         policy: None,
-        measurements: match dice.below(3) {
+        measurements: match dice.below_u64(3) {
             0 => MeasurementScope::Fields("m".into(), vec!["v".into()]),
             _ => MeasurementScope::All,
         },
         series,
         min_time: from,
-        max_time: from + dice.below(15) as i64,
+        max_time: from + dice.below_u64(15) as i64,
         seq: 1,
         log_position: 1,
     };
@@ -240,7 +233,7 @@ fn walked(walk: Walk<'_>, path: &str, group_rows: usize, keep_versions: bool) ->
 }
 
 fn check(seed: u64, long: bool, files: usize, rows_max: u64, group_rows: usize) {
-    let mut dice = Dice(seed);
+    let mut dice = Random::new(seed);
     let directory = tempfile::tempdir().unwrap();
     let store = LocalStore::open(Path::new(directory.path()), Arc::new(NoFaults)).unwrap();
     let data = DataFiles::new(store, 1 << 20, 0);
@@ -254,7 +247,7 @@ fn check(seed: u64, long: bool, files: usize, rows_max: u64, group_rows: usize) 
     let (mut handles, mut expected) = (Vec::new(), Vec::new());
     for id in 0..files as u64 {
         let rows = source(long, &mut dice);
-        let keep_versions = dice.below(2) == 0;
+        let keep_versions = dice.below_u64(2) == 0;
         if rows.is_empty() {
             continue;
         }
@@ -277,8 +270,10 @@ fn check(seed: u64, long: bool, files: usize, rows_max: u64, group_rows: usize) 
         });
     }
     let run = source(false, &mut dice);
-    let stones: Vec<_> = (0..dice.below(4)).map(|_| tombstone(&mut dice)).collect();
-    let time = match dice.below(3) {
+    let stones: Vec<_> = (0..dice.below_u64(4))
+        .map(|_| tombstone(&mut dice))
+        .collect();
+    let time = match dice.below_u64(3) {
         0 => (10, 33),
         1 => (10, i64::MAX),
         _ => (i64::MIN, i64::MAX),

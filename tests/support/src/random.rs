@@ -1,0 +1,86 @@
+//! Random numbers that can be reproduced from a printed seed.
+
+use std::ops::Range;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use crate::setting;
+
+/// SplitMix64: small, and good enough to choose times and sizes.
+#[derive(Debug, Clone)]
+pub struct Random(u64);
+
+impl Random {
+    #[must_use]
+    pub fn new(seed: u64) -> Self {
+        Self(seed)
+    }
+
+    /// Any number.
+    pub fn next_u64(&mut self) -> u64 {
+        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
+        let mut mixed = self.0;
+        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
+        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
+        mixed ^ (mixed >> 31)
+    }
+
+    /// A number in `from..=to`.
+    pub fn between(&mut self, from: u64, to: u64) -> u64 {
+        from + self.next_u64() % (to - from + 1)
+    }
+
+    /// A number from 0 to `count - 1`; `count` must be at least 1.
+    pub fn below(&mut self, count: usize) -> usize {
+        self.below_u64(count as u64) as usize
+    }
+
+    /// Like [`Random::below`].
+    pub fn below_u64(&mut self, count: u64) -> u64 {
+        self.next_u64() % count.max(1)
+    }
+
+    /// Text that does not compress well.
+    pub fn text(&mut self, bytes: usize) -> String {
+        const LETTERS: &[u8] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_";
+        let letters = (0..bytes).map(|_| char::from(LETTERS[self.below(LETTERS.len())]));
+        letters.collect()
+    }
+}
+
+/// `TEST_SEED` and its aliases, which the Makefile and scripts name. The first that is set counts.
+const SEED_VARIABLES: [&str; 6] = [
+    "TEST_SEED",
+    "BUCKET_SEED",
+    "CLUSTER_SEED",
+    "DAMAGE_SEED",
+    "FAULTS_SEED",
+    "SIM_SEED",
+];
+
+fn given_seed() -> Option<u64> {
+    SEED_VARIABLES.into_iter().find_map(setting::given)
+}
+
+/// The seed in `TEST_SEED`, or the default. It is always printed, so that a failure can be reproduced.
+#[must_use]
+pub fn seed_or(default: u64) -> u64 {
+    let seed = given_seed().unwrap_or(default);
+    eprintln!("TEST_SEED={seed}");
+    seed
+}
+
+/// Like [`seed_or`], with a default from the clock.
+#[must_use]
+pub fn seed() -> u64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    seed_or(now.map_or(1, |since| since.as_nanos() as u64))
+}
+
+/// Only the seed in `TEST_SEED` if that is set, or else as many seeds from 0 as `count_variable` says.
+#[must_use]
+pub fn seeds(count_variable: &str, default_count: u64) -> Range<u64> {
+    match given_seed() {
+        Some(seed) => seed..seed + 1,
+        None => 0..setting::number(count_variable, default_count),
+    }
+}
