@@ -14,8 +14,8 @@ setup: ## install what a build needs
 	@scripts/setup
 
 # The whole workspace, so that every command resolves the same features and none
-# compiles a dependency anew.
-BUILD := cargo build --release --workspace --bins
+# compiles a dependency anew. For the same reason, with the feature that tests turn on.
+BUILD := cargo build --release --workspace --features storage/injected-bugs --bins
 
 build: setup ## build both programs
 	$(BUILD)

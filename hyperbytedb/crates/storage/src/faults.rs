@@ -37,6 +37,15 @@ pub enum Rule {
     OneTransaction,
 }
 
+impl Rule {
+    /// Returns true if a test asks to break the rule. Without the feature `injected-bugs` this is a constant, so the
+    /// compiler removes the faulty branches.
+    #[inline(always)]
+    pub(crate) fn is_broken_by(self, faults: &dyn FaultInjector) -> bool {
+        cfg!(feature = "injected-bugs") && faults.breaks(self)
+    }
+}
+
 /// The data that a sync has made durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Synced<'a> {

@@ -323,7 +323,7 @@ impl<'a> Outputs<'a> {
             keep_versions,
             group_rows: ROW_GROUP_ROWS,
             group_bytes: self.group_bytes,
-            clean_seq: match self.state.faults.breaks(Rule::DeletesOfBefore) {
+            clean_seq: match Rule::DeletesOfBefore.is_broken_by(&*self.state.faults) {
                 false => self.inputs.clean_seq,
                 true => self.inputs.clean_seq + 1,
             },
@@ -350,7 +350,7 @@ fn replace(
     let written = written.keep();
     let mut changes = CatalogTransaction::default();
     let removed = inputs.files.iter().map(|file| &***file);
-    if state.faults.breaks(Rule::OneTransaction) {
+    if Rule::OneTransaction.is_broken_by(&*state.faults) {
         changes.replace_files(&table.stored, removed, std::iter::empty());
         let removal = std::mem::take(&mut changes);
         state.catalog.commit(removal).map_err(Stopped::Unknown)?;
@@ -365,7 +365,7 @@ fn replace(
     let handles = handles.inspect(|file| file.set_flushed_ms(arrived_ms.unwrap_or(0)));
     let handles = handles.collect();
     table.write().replace_files(&ids, handles);
-    if state.faults.breaks(Rule::ReadersKeepFiles) {
+    if Rule::ReadersKeepFiles.is_broken_by(&*state.faults) {
         for file in &inputs.files {
             state.data.remove(file)?;
         }

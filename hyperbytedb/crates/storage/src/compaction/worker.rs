@@ -227,7 +227,8 @@ fn next_job(state: &EngineState, table: &Table, settle: bool) -> Option<Job> {
     }
     let limits = limits_of(state, table, settle)?;
     let now_ms = state.clock.now_ms();
-    let keep_versions = state.config.layout.keep_versions || state.faults.breaks(Rule::NoneBetween);
+    let keep_versions =
+        state.config.layout.keep_versions || Rule::NoneBetween.is_broken_by(&*state.faults);
     picker::plan(&files, now_ms, keep_versions, &limits)
 }
 

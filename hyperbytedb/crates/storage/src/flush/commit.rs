@@ -120,7 +120,7 @@ fn publish(state: &EngineState, table: &Table, files: &[FileEntry], persisted: u
 /// nodes may send older points, tombstones stay until all nodes have agreed that none will. They also stay for as long
 /// as a migration may copy such points.
 fn forget_tombstones(state: &EngineState, position: u64, purged_below: Version) -> Result<()> {
-    let forgets_early = state.faults.breaks(Rule::DeletesOutliveLog);
+    let forgets_early = Rule::DeletesOutliveLog.is_broken_by(&*state.faults);
     let mut forgotten: BTreeMap<String, Vec<u64>> = BTreeMap::new();
     let mut changes = CatalogTransaction::default();
     {
