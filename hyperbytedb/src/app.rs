@@ -8,9 +8,6 @@
 //! `server.shutdown_grace_secs` to finish, and those that do not are logged. Datagrams that have arrived are written,
 //! and the memtables are flushed. Correctness does not depend on any of this: the process may be killed at any time.
 
-#[cfg(test)]
-mod cost;
-
 use std::convert::Infallible;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -352,7 +349,7 @@ fn users(config: &Config, components: &Components) -> Users {
 }
 
 /// The services that answer requests after all layers.
-struct Services {
+pub struct Services {
     components: Components,
     users: Arc<Users>,
     write: WriteService,
@@ -361,7 +358,7 @@ struct Services {
 
 impl Services {
     /// Opens the storage engine and the embedded ClickHouse.
-    fn open(config: &Config, remote: Option<Arc<dyn Remote>>) -> Result<Self, AppError> {
+    pub fn open(config: &Config, remote: Option<Arc<dyn Remote>>) -> Result<Self, AppError> {
         let meta_dir = Path::new(&config.storage.meta_dir);
         if meta_dir.join("meta.db").exists() {
             return Err(AppError::OfInfluxDb(meta_dir.into()));
@@ -407,7 +404,7 @@ impl Services {
         })
     }
 
-    fn gate(&self, config: &Config) -> HttpGate {
+    pub fn gate(&self, config: &Config) -> HttpGate {
         HttpGate {
             users: self.users.clone(),
             engine: self.components.engine.clone(),
@@ -418,7 +415,7 @@ impl Services {
         }
     }
 
-    fn routes(
+    pub fn routes(
         &self,
         config: &Config,
         workers: &mut Workers,
@@ -507,7 +504,7 @@ fn query_service(config: &Config, components: &Components, write: WriteService) 
 }
 
 /// The layers of a request, outermost first.
-fn stack<In>(
+pub fn stack<In>(
     config: &Config,
     in_flight: InFlight,
     gate: HttpGate,

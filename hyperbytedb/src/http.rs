@@ -41,7 +41,6 @@ pub use error::HttpError;
 pub use format::Format;
 pub use gate::HttpGate;
 pub use origin::HttpOriginGuard;
-#[cfg(test)]
 pub use request::{Admitted, Parameters};
 pub use rescue::{Rescue, RescueLayer};
 pub use route::{class_of, label_of};

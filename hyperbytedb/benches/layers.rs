@@ -1,22 +1,33 @@
 //! Measures the cost of the layers. The same requests alternate between the whole stack and the bare routes: over HTTP,
 //! as a client sees it, and by direct calls, where neither sockets nor a client distort the result.
 //!
-//! `cargo test --release -p hyperbytedb app::cost -- --ignored --nocapture`
+//! `cargo bench --workspace --bench layers`
 //!
 //! With `COST_ONLY=KIND,routes|layers,COUNT`, it sends COUNT requests of one kind and measures no time. Two such runs
 //! with different counts under `valgrind --tool=callgrind` yield the instructions per request.
 
+// A bench prints its results, and panics if it cannot run.
+#![allow(clippy::print_stdout, clippy::unwrap_used)]
+
+use std::convert::Infallible;
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
-use hyper::body::Incoming;
-use tower::ServiceExt;
-
-use super::*;
-use crate::http::{Admitted, AnswerBody, Parameters};
+use hyper::body::{Body, Incoming};
+use hyper::{Request, Response};
+use hyperbytedb::app::{Services, stack};
+use hyperbytedb::http::{Admitted, AnswerBody, HttpService, Parameters, Routes};
 use node::auth::Identity;
+use node::config::Config;
+use node::layers::InFlight;
+use node::memory::GiveBack;
+use node::mirror::MirrorStatus;
+use node::server::{Listeners, Server, listen};
+use node::worker::Workers;
+use tower::{BoxError, Service, ServiceExt};
 
 /// The same allocator as in a node.
 #[global_allocator]
@@ -204,9 +215,8 @@ fn config(directory: &std::path::Path) -> Config {
 }
 
 /// Does not check the ratio, because timings on a loaded machine prove nothing.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "measures, for a quiet machine"]
-async fn the_layers_against_the_bare_services() {
+#[tokio::main]
+async fn main() {
     let directory = tempfile::tempdir().unwrap();
     let config = config(directory.path());
     observability::tracing::init(&config.tracing()).unwrap();
@@ -223,7 +233,7 @@ async fn the_layers_against_the_bare_services() {
     let created = post("/query?q=CREATE+DATABASE+d", String::new());
     time(&routes, created).await;
     time(&routes, post("/write?db=d", lines(0, 100_000))).await;
-    services.components.engine.flush().unwrap();
+    gate.engine.flush().unwrap();
 
     if let Ok(only) = std::env::var("COST_ONLY") {
         let mut only = only.split(',');
