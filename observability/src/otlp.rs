@@ -1,226 +1,148 @@
 //! An OpenTelemetry layer that records each span and passes it on when it closes. A root span starts a trace. Other
 //! spans belong to the trace of their parent.
+//!
+//! The library turns unsigned numbers into text, so spans record numbers as `i64`.
 
-use std::collections::hash_map::RandomState;
-use std::fmt;
-use std::hash::BuildHasher;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
-use ::tracing::field::{Field, Visit};
-use ::tracing::span::{Attributes, Id, Record};
-use ::tracing::{Event, Level, Subscriber};
-use serde_json::{Value, json};
-use tracing_subscriber::Layer;
-use tracing_subscriber::layer::Context;
+use ::tracing::Subscriber;
+use opentelemetry::trace::{SpanId, SpanKind, TracerProvider};
+use opentelemetry::{Context, Value};
+use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::error::OTelSdkResult;
+use opentelemetry_sdk::trace::{
+    Sampler, SdkTracer, SdkTracerProvider, Span, SpanData, SpanProcessor,
+};
+use tracing_opentelemetry::OpenTelemetryLayer;
 use tracing_subscriber::registry::LookupSpan;
-
-use crate::otlp_export::Spans;
 
 /// The maximum length of an attribute's text in bytes.
 const TEXT_BYTES_MAX: usize = 1024;
 
-/// A completed span in OTLP's JSON.
-pub(crate) type Ended = Value;
-
-/// An open span.
-struct Open {
-    name: &'static str,
-    trace: u128,
-    id: u64,
-    parent: Option<u64>,
-    started_ns: u128,
-    attributes: Vec<Value>,
-    failed: bool,
-}
-
-/// The layer described in the module's documentation.
-pub(crate) struct OtlpLayer {
-    spans: Spans,
-    /// A trace is sent if the lower half of its id is at most this number.
-    below: u64,
-    random: RandomState,
-}
-
-impl OtlpLayer {
-    pub(crate) fn new(spans: Spans, ratio: f64) -> Self {
-        Self {
-            spans,
-            below: match ratio {
-                ratio if ratio >= 1.0 => u64::MAX,
-                ratio => (ratio.max(0.0) * u64::MAX as f64) as u64,
-            },
-            random: RandomState::new(),
-        }
-    }
-
-    /// A number that is never 0 and differs between spans and between processes.
-    fn number(&self, of: u64, salt: u8) -> u64 {
-        self.random.hash_one((of, now_ns(), salt)).max(1)
-    }
-}
-
-fn now_ns() -> u128 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| since.as_nanos())
-}
-
-impl<S> Layer<S> for OtlpLayer
+/// The layer that passes the given fraction of traces to `queue`. Spans carry only their own fields: log events may
+/// quote user data, so an error event does no more than mark its span as failed.
+pub(crate) fn layer<S>(
+    queue: impl SpanProcessor + 'static,
+    service: &'static str,
+    ratio: f64,
+) -> OpenTelemetryLayer<S, SdkTracer>
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
 {
-    fn on_new_span(&self, attributes: &Attributes<'_>, id: &Id, context: Context<'_, S>) {
-        let Some(span) = context.span(id) else {
-            return;
-        };
-        let of_parent = span.parent().map(|parent| {
-            let extensions = parent.extensions();
-            extensions.get::<Open>().map(|open| (open.trace, open.id))
-        });
-        let number = id.into_u64();
-        let (trace, parent) = match of_parent {
-            Some(Some((trace, parent))) => (trace, Some(parent)),
-            // The trace of this span is not sent.
-            Some(None) => return,
-            None => {
-                let low = self.number(number, 0);
-                if low > self.below {
-                    return;
-                }
-                let high = self.number(number, 1);
-                (u128::from(high) << 64 | u128::from(low), None)
+    let provider = SdkTracerProvider::builder()
+        .with_span_processor(SpanNormalizer(queue))
+        .with_sampler(Sampler::ParentBased(Box::new(Sampler::TraceIdRatioBased(
+            ratio,
+        ))))
+        .with_resource(Resource::builder_empty().with_service_name(service).build())
+        .with_max_events_per_span(0)
+        .build();
+    tracing_opentelemetry::layer()
+        .with_tracer(provider.tracer(service))
+        .with_context_activation(false)
+        .with_error_events_to_status(false)
+        .with_error_records_to_exceptions(false)
+        .with_location(false)
+        .with_target(false)
+        .with_threads(false)
+        .with_tracked_inactivity(false)
+}
+
+/// Marks root spans as those of a server, and truncates texts before they wait in the queue: clients choose the
+/// length of some.
+#[derive(Debug)]
+struct SpanNormalizer<P>(P);
+
+impl<P: SpanProcessor> SpanProcessor for SpanNormalizer<P> {
+    fn on_start(&self, span: &mut Span, context: &Context) {
+        self.0.on_start(span, context);
+    }
+
+    fn on_end(&self, mut span: SpanData) {
+        if span.parent_span_id == SpanId::INVALID {
+            span.span_kind = SpanKind::Server;
+        }
+        for attribute in &mut span.attributes {
+            if let Value::String(text) = &attribute.value
+                && let text = text.as_str()
+                && text.len() > TEXT_BYTES_MAX
+            {
+                attribute.value = text[..text.floor_char_boundary(TEXT_BYTES_MAX)]
+                    .to_string()
+                    .into();
             }
-        };
-        let mut open = Open {
-            name: attributes.metadata().name(),
-            trace,
-            id: self.number(number, 2),
-            parent,
-            started_ns: now_ns(),
-            attributes: Vec::new(),
-            failed: false,
-        };
-        attributes.record(&mut Fields(&mut open.attributes));
-        span.extensions_mut().insert(open);
-    }
-
-    fn on_record(&self, id: &Id, values: &Record<'_>, context: Context<'_, S>) {
-        if let Some(span) = context.span(id)
-            && let Some(open) = span.extensions_mut().get_mut::<Open>()
-        {
-            values.record(&mut Fields(&mut open.attributes));
         }
+        self.0.on_end(span);
     }
 
-    /// An error event marks its span as failed.
-    fn on_event(&self, event: &Event<'_>, context: Context<'_, S>) {
-        if *event.metadata().level() == Level::ERROR
-            && let Some(span) = context.event_span(event)
-            && let Some(open) = span.extensions_mut().get_mut::<Open>()
-        {
-            open.failed = true;
-        }
+    fn force_flush(&self) -> OTelSdkResult {
+        self.0.force_flush()
     }
 
-    fn on_close(&self, id: Id, context: Context<'_, S>) {
-        if let Some(span) = context.span(&id)
-            && let Some(open) = span.extensions_mut().remove::<Open>()
-        {
-            self.spans.hand_on(ended(open));
-        }
-    }
-}
-
-fn ended(open: Open) -> Ended {
-    let mut span = json!({
-        "traceId": format!("{:032x}", open.trace),
-        "spanId": format!("{:016x}", open.id),
-        "name": open.name,
-        // 2 = server, 1 = internal.
-        "kind": if open.parent.is_none() { 2 } else { 1 },
-        "startTimeUnixNano": open.started_ns.to_string(),
-        "endTimeUnixNano": now_ns().to_string(),
-        "attributes": open.attributes,
-        "status": if open.failed { json!({ "code": 2 }) } else { json!({}) },
-    });
-    if let Some(parent) = open.parent {
-        span["parentSpanId"] = json!(format!("{parent:016x}"));
-    }
-    span
-}
-
-/// Collects the fields of a span as attributes.
-struct Fields<'a>(&'a mut Vec<Value>);
-
-impl Fields<'_> {
-    fn push(&mut self, field: &Field, value: Value) {
-        self.0.push(json!({ "key": field.name(), "value": value }));
+    fn shutdown_with_timeout(&self, timeout: Duration) -> OTelSdkResult {
+        self.0.shutdown_with_timeout(timeout)
     }
 
-    fn text(&mut self, field: &Field, text: &str) {
-        let end = text.floor_char_boundary(TEXT_BYTES_MAX);
-        self.push(field, json!({ "stringValue": text[..end] }));
-    }
-}
-
-impl Visit for Fields<'_> {
-    fn record_str(&mut self, field: &Field, value: &str) {
-        self.text(field, value);
-    }
-
-    fn record_u64(&mut self, field: &Field, value: u64) {
-        self.push(field, json!({ "intValue": value.to_string() }));
-    }
-
-    fn record_i64(&mut self, field: &Field, value: i64) {
-        self.push(field, json!({ "intValue": value.to_string() }));
-    }
-
-    fn record_f64(&mut self, field: &Field, value: f64) {
-        self.push(field, json!({ "doubleValue": value }));
-    }
-
-    fn record_bool(&mut self, field: &Field, value: bool) {
-        self.push(field, json!({ "boolValue": value }));
-    }
-
-    fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        self.text(field, &format!("{value:?}"));
+    fn set_resource(&mut self, resource: &Resource) {
+        self.0.set_resource(resource);
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::mpsc::{Sender, channel};
+
+    use opentelemetry::KeyValue;
+    use opentelemetry::trace::Status;
+    use opentelemetry_sdk::trace::{SimpleSpanProcessor, SpanExporter};
     use tracing_subscriber::layer::SubscriberExt;
 
     use super::*;
 
-    fn spans_at(ratio: f64, run: impl FnOnce()) -> Vec<Value> {
-        let (spans, ended) = Spans::new(16);
-        let layer = OtlpLayer::new(spans, ratio);
+    #[derive(Debug)]
+    struct ChannelExporter(Sender<Vec<SpanData>>);
+
+    impl SpanExporter for ChannelExporter {
+        async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
+            self.0.send(batch).unwrap();
+            Ok(())
+        }
+    }
+
+    fn spans_at(ratio: f64, run: impl FnOnce()) -> Vec<SpanData> {
+        let (spans, ended) = channel();
+        let layer = layer(
+            SimpleSpanProcessor::new(ChannelExporter(spans)),
+            "test",
+            ratio,
+        );
         let subscriber = tracing_subscriber::registry().with(layer);
         ::tracing::subscriber::with_default(subscriber, run);
-        ended.try_iter().collect()
+        ended.try_iter().flatten().collect()
     }
 
     #[test]
     fn a_child_belongs_to_the_trace_of_its_parent() {
         let ended = spans_at(1.0, || {
-            let outer = ::tracing::info_span!("outer", id = "x", count = 3_u64);
+            let outer = ::tracing::info_span!("outer", id = "x", count = 3_i64);
             outer.in_scope(|| {
                 ::tracing::info_span!("inner").in_scope(|| ::tracing::error!("no"));
             });
         });
         let (inner, outer) = (&ended[0], &ended[1]);
+        assert_eq!((&*inner.name, &*outer.name), ("inner", "outer"));
+        assert_eq!(inner.span_context.trace_id(), outer.span_context.trace_id());
+        assert_eq!(inner.parent_span_id, outer.span_context.span_id());
+        assert_eq!(outer.parent_span_id, SpanId::INVALID);
         assert_eq!(
-            (&inner["name"], &outer["name"]),
-            (&json!("inner"), &json!("outer"))
+            [&inner.span_kind, &outer.span_kind],
+            [&SpanKind::Internal, &SpanKind::Server]
         );
-        assert_eq!(inner["traceId"], outer["traceId"]);
-        assert_eq!(inner["parentSpanId"], outer["spanId"]);
-        assert_eq!(outer.get("parentSpanId"), None);
-        assert_eq!(inner["status"]["code"], 2);
-        assert_eq!(outer["attributes"][0]["value"]["stringValue"], "x");
-        assert_eq!(outer["attributes"][1]["value"]["intValue"], "3");
+        assert_eq!(inner.status, Status::error(""));
+        assert_eq!(
+            outer.attributes,
+            [KeyValue::new("id", "x"), KeyValue::new("count", 3)]
+        );
     }
 
     #[test]
@@ -236,12 +158,17 @@ mod tests {
     }
 
     #[test]
-    fn a_full_queue_drops_spans_and_counts_them() {
-        let (spans, ended) = Spans::new(2);
-        for _ in 0..5 {
-            spans.hand_on(json!({}));
-        }
-        assert_eq!(ended.try_iter().count(), 2);
-        assert_eq!(spans.dropped.load(std::sync::atomic::Ordering::Relaxed), 3);
+    fn spans_truncate_long_texts_and_omit_log_events() {
+        let ended = spans_at(1.0, || {
+            ::tracing::info_span!("request", path = "€".repeat(1000)).in_scope(|| {
+                ::tracing::error!(error = "secret", "secret");
+                ::tracing::error!(error = "secret");
+            });
+        });
+        assert_eq!(
+            ended[0].attributes,
+            [KeyValue::new("path", "€".repeat(341))]
+        );
+        assert!(!format!("{ended:?}").contains("secret"));
     }
 }

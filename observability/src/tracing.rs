@@ -10,7 +10,6 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, fmt, reload};
 
 use crate::fields::PlainFields;
-use crate::otlp::OtlpLayer;
 use crate::otlp_export::{Exporter, Target};
 
 /// The settings for logs and traces.
@@ -88,11 +87,11 @@ where
     }
     let target = Target::parse(settings.otlp_endpoint)
         .map_err(|error| format!("logging.otlp_endpoint: {error}"))?;
-    let spans = Exporter::start(target, settings.service)
+    let spans = Exporter::start(&target)
         .map_err(|error| format!("logging.otlp_endpoint: no thread to send spans: {error}"))?;
     let crates = settings.crates.iter();
     let wanted = Targets::new().with_targets(crates.map(|name| (*name, ::tracing::Level::DEBUG)));
-    let layer = OtlpLayer::new(spans, settings.otlp_sample_ratio);
+    let layer = crate::otlp::layer(spans, settings.service, settings.otlp_sample_ratio);
     Ok(Some(layer.with_filter(wanted)))
 }
 

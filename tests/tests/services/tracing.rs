@@ -113,12 +113,28 @@ fn the_spans_of_a_request_reach_a_collector() {
     assert_eq!(digest.map(str::len), Some(16));
     let scan = child(&statement, "scan");
     let _chdb = child(&scan, "chdb");
+    for attribute in spans
+        .iter()
+        .filter_map(|span| span["attributes"].as_array())
+        .flatten()
+    {
+        let is_number = ["bytes", "rows", "status"]
+            .map(Value::from)
+            .contains(&attribute["key"]);
+        assert!(
+            !is_number || attribute["value"]["intValue"].is_string(),
+            "{attribute}"
+        );
+    }
     assert!(!json!(spans).to_string().contains("12345"));
 }
 
 #[test]
 fn a_collector_that_is_away_does_no_harm() {
-    let sandbox = Sandbox::new().with("logging", "otlp_endpoint", "\"http://127.0.0.1:9\"");
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("\"http://{}\"", listener.local_addr().unwrap());
+    std::thread::spawn(move || listener.incoming().for_each(drop));
+    let sandbox = Sandbox::new().with("logging", "otlp_endpoint", &url);
     let node = sandbox.start();
     for _ in 0..50 {
         node.client().run("SHOW DATABASES");

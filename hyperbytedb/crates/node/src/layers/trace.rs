@@ -93,7 +93,7 @@ impl<Out, E> Finish<Result<Response<Out>, E>> for Log {
             tracing::debug!(status, milliseconds, "answered");
         }
         // Recorded after the log line, which already contains the status.
-        Span::current().record("status", status);
+        Span::current().record("status", i64::from(status));
         Ok(response)
     }
 }

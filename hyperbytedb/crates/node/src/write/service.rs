@@ -384,7 +384,7 @@ impl Service<WriteRequest> for WriteService {
     fn call(&mut self, request: WriteRequest) -> Self::Future {
         let shared = self.0.clone();
         let (bytes, started) = (request.body.len(), Instant::now());
-        let span = tracing::debug_span!("write", bytes);
+        let span = tracing::debug_span!("write", bytes = bytes as i64);
         Outlive::new(async move {
             let written = if bytes >= LARGE_BODY_BYTES {
                 let (runtime, shared) = (Handle::current(), shared.clone());

@@ -78,7 +78,7 @@ impl Reader for ChoosingReader {
             return Ok(Box::new(std::iter::empty()));
         };
         context.scan_budget.check(units.cost(&scan.output))?;
-        span.record("rows", units.rows);
+        span.record("rows", units.rows as i64);
         if self.leaves_to_clickhouse(scan, &units) {
             return self.delegate(scan, context);
         }

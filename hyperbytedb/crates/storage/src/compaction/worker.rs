@@ -179,7 +179,7 @@ fn run_apart(
     let span = tracing::debug_span!(
         "compaction",
         kind = job.kind.name(),
-        files = job.inputs.len()
+        files = job.inputs.len() as i64
     );
     let run = || {
         let _span = span.enter();

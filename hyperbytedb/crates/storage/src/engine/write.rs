@@ -121,7 +121,7 @@ impl Engine {
             reply,
         };
         let (rows, bytes) = (commit.row_count(), commit.bytes());
-        let waiting = tracing::debug_span!("commit", rows, bytes);
+        let waiting = tracing::debug_span!("commit", rows = rows as i64, bytes = bytes as i64);
         let commits = self.commits.as_ref().ok_or_else(stopped)?;
         // The queue is emptied once per fsync, so waiting here is the back-pressure.
         commits.send(commit).map_err(|_| stopped())?;

@@ -404,7 +404,13 @@ fn append(state: &EngineState, first: u64, group: &[Commit], sync: bool) -> Resu
     }
     let bytes: usize = group.iter().map(Commit::bytes).sum();
     let encoded = entries().map(|pending| pending.entry.as_slice());
-    let _span = tracing::debug_span!("wal_commit", entries = count, bytes, sync).entered();
+    let _span = tracing::debug_span!(
+        "wal_commit",
+        entries = count as i64,
+        bytes = bytes as i64,
+        sync
+    )
+    .entered();
     let started = Instant::now();
     let result = state.wal.append(first, encoded, sync);
     crate::metrics::wal_commit(count, bytes, started.elapsed(), result.is_ok());
