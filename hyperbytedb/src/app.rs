@@ -8,9 +8,7 @@
 //! `server.shutdown_grace_secs` to finish, and those that do not are logged. Datagrams that have arrived are written,
 //! and the memtables are flushed. Correctness does not depend on any of this: the process may be killed at any time.
 
-#[cfg(test)]
-mod cost;
-mod settings;
+pub mod settings;
 
 use std::convert::Infallible;
 use std::io;
@@ -357,7 +355,7 @@ fn users(config: &Config, components: &Components) -> Users {
 }
 
 /// The services that answer requests after all layers.
-struct Services {
+pub struct Services {
     components: Components,
     users: Arc<Users>,
     write: WriteService,
@@ -366,7 +364,7 @@ struct Services {
 
 impl Services {
     /// Opens the storage engine and the embedded ClickHouse.
-    fn open(config: &Config, remote: Option<Arc<dyn Remote>>) -> Result<Self, AppError> {
+    pub fn open(config: &Config, remote: Option<Arc<dyn Remote>>) -> Result<Self, AppError> {
         let meta_dir = Path::new(&config.storage.meta_dir);
         if meta_dir.join("meta.db").exists() {
             return Err(AppError::OfInfluxDb(meta_dir.into()));
@@ -412,7 +410,7 @@ impl Services {
         })
     }
 
-    fn gate(&self, config: &Config) -> HttpGate {
+    pub fn gate(&self, config: &Config) -> HttpGate {
         HttpGate {
             users: self.users.clone(),
             engine: self.components.engine.clone(),
@@ -423,7 +421,7 @@ impl Services {
         }
     }
 
-    fn routes(
+    pub fn routes(
         &self,
         config: &Config,
         workers: &mut Workers,
@@ -512,7 +510,7 @@ fn query_service(config: &Config, components: &Components, write: WriteService) 
 }
 
 /// The layers of a request, outermost first.
-fn stack<In>(
+pub fn stack<In>(
     config: &Config,
     in_flight: InFlight,
     gate: HttpGate,

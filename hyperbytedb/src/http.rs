@@ -18,7 +18,6 @@ pub use admin::compaction::Compactions;
 pub use common::compress::{COMPRESSED_BYTES_MIN, COMPRESSION_LEVEL};
 pub use common::error::HttpError;
 pub use common::format::Format;
-#[cfg(test)]
 pub use common::request::{Admitted, Parameters};
 pub use common::response::{Answer, AnswerBody};
 pub use dispatch::{Backends, Routes};

@@ -5,6 +5,7 @@ use std::collections::{HashMap, HashSet};
 use auth::{Identity, authorize};
 use influxql::ast::{CreateContinuousQuery, Expr, Query, Statement};
 use influxql::{parse_statement, quote_ident, split_condition};
+use points::calendar::rfc3339;
 use query::error::QueryError;
 use query::expression::value::Value;
 use query::output::SeriesChunk;
@@ -13,7 +14,6 @@ use replication::Changes;
 use storage::{Backfill, BackfillRange, BackfillState, BackfillStep, Change, Engine, Schema};
 
 use super::continuous_queries::visible;
-use super::shards::rfc3339;
 
 /// Starts the backfill of an existing continuous query.
 ///

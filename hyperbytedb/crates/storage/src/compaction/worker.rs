@@ -179,7 +179,7 @@ fn run_apart(
     let span = tracing::debug_span!(
         "compaction",
         kind = job.kind.name(),
-        files = job.inputs.len()
+        files = job.inputs.len() as i64
     );
     let run = || {
         let _span = span.enter();
@@ -227,7 +227,8 @@ fn next_job(state: &EngineState, table: &Table, settle: bool) -> Option<Job> {
     }
     let limits = limits_of(state, table, settle)?;
     let now_ms = state.clock.now_ms();
-    let keep_versions = state.config.layout.keep_versions || state.faults.breaks(Rule::NoneBetween);
+    let keep_versions =
+        state.config.layout.keep_versions || Rule::NoneBetween.is_broken_by(&*state.faults);
     picker::plan(&files, now_ms, keep_versions, &limits)
 }
 
