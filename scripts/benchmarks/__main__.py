@@ -1,4 +1,4 @@
-"""Runs the parts that BENCH_ONLY names, or all, and writes docs/benchmarks.md."""
+"""Runs the parts that BENCH_ONLY names, or all, writes the report, and updates docs/benchmarks.md."""
 
 import os
 import pathlib
@@ -20,6 +20,7 @@ from . import (
     formats,
     ingest,
     migration,
+    page,
     report,
     scaling,
     small_writes,
@@ -62,7 +63,10 @@ def main():
     if unknown:
         raise SystemExit(f"bench: no part {', '.join(unknown)}; there are {', '.join(PARTS)}")
     context = Context(pathlib.Path(os.environ["BENCH_CACHE"]))
-    document = os.environ.get("BENCH_DOCUMENT", "docs/benchmarks.md")
+    document = os.environ.get("BENCH_DOCUMENT", page.DEFAULT_REPORT)
+    # The page cannot hold the full tables, so naming it means the default.
+    if document == "docs/benchmarks.md":
+        document = page.DEFAULT_REPORT
     failures = []
     try:
         for name in chosen:
@@ -74,10 +78,12 @@ def main():
             # At once: a later part that fails takes nothing from it.
             elif document:
                 report.write(document, section, list(PARTS), versions())
+                if document == page.DEFAULT_REPORT:
+                    failures += page.update(document, [name])
             print(f"bench: {name} took {time.monotonic() - began:.0f} s\n", flush=True)
     finally:
         # Also after a part that ended the run: other pages must quote the tables that were written before it.
-        if document == "docs/benchmarks.md":
+        if document == page.DEFAULT_REPORT:
             summary.main([])
     if failures:
         raise SystemExit("bench: " + "; ".join(failures))

@@ -1,4 +1,4 @@
-"""Tables: printed as they are made, and written into docs/benchmarks.md.
+"""Tables: printed as they are made, and written into the full report.
 
 The document has a pair of marks for each part. A run replaces what is between the marks of
 the parts that it ran, and nothing else: what a person wrote outside of them stays.
@@ -9,14 +9,7 @@ import os
 import pathlib
 import statistics
 
-from . import summary
-
-HEAD = f"""# Benchmarks
-
-{summary.BEGIN}
-{summary.END}
-
-"""
+HEAD = "# Benchmark report\n\n"
 
 
 class Section:
@@ -44,7 +37,9 @@ class Section:
 
 
 def ratio(values):
-    """Median and range of a ratio over rounds."""
+    """Median and range of a ratio over rounds. One round has no range."""
+    if len(values) == 1:
+        return f"{values[0]:.2f}"
     return f"{statistics.median(values):.2f} ({min(values):.2f} to {max(values):.2f})"
 
 
@@ -76,6 +71,7 @@ def write(path, section, order, versions):
     stamp = f"{datetime.date.today()}, {', '.join(versions)}, {machine()}."
     body = "\n".join([*section.lines, stamp])
     text = f"{head}{begin}\n{body}\n{end}{tail}"
+    path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(text, encoding="utf-8")
 
 

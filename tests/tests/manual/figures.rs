@@ -11,3 +11,11 @@ fn figures_of_other_pages_are_those_of_the_benchmarks() {
     summary.env("PYTHONPATH", process_tests::beside("../scripts"));
     tools::run(summary.env("PYTHONDONTWRITEBYTECODE", "1"));
 }
+
+#[test]
+fn benchmark_page_takes_selected_figures_from_report() {
+    let mut tests = Command::new("python3");
+    tests.arg(process_tests::beside("tests/manual/benchmark_page.py"));
+    tests.env("PYTHONPATH", process_tests::beside("../scripts"));
+    tools::run(tests.env("PYTHONDONTWRITEBYTECODE", "1"));
+}
