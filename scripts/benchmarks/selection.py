@@ -120,7 +120,7 @@ def wide(part: ReportPart) -> Rows:
     method = (
         f"DuckDB {version} reads the same compacted files into Arrow, while the node returns JSON from a warm cache"
     )
-    yield "workloads", (f"{size}, 24 h; {method}",)
+    yield "workloads", (f"{size} with 4 tags, 24 h; {method}",)
     yield "other", (f"Speed of {len(ratios)} analytical queries relative to DuckDB, lowest to highest", span(ratios))
     yield "other", ("Peak memory during these queries, MB", part.find(r"node was ([\d,]+) MB at most"))
 
