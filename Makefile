@@ -87,7 +87,7 @@ laws: setup ## every property test on a thousand new cases
 
 # Catalogs, logs, and what replicators keep, damaged in ways that a seed decides: DAMAGE_SEED=7 repeats one.
 damage: setup ## a thousand corrupt catalogs and WALs; no point may be lost silently
-	DAMAGE_SEEDS=$${DAMAGE_SEEDS:-1000} cargo test --release --workspace --lib --test engine damage
+	DAMAGE_SEEDS=$${DAMAGE_SEEDS:-1000} cargo test --release --workspace --lib --test engine -- damage corrupt
 
 # Nodes whose bucket fails, for long: BUCKET_SEED=7 repeats one.
 bucket: ## nodes whose S3 service fails

@@ -1,4 +1,4 @@
-//! Takes in the console's page, which `scripts/console` bundles. Without it the program is whole but for that page.
+//! Embeds the console page that `scripts/console` bundles. If it is missing, a placeholder page is embedded instead.
 
 use std::path::{Path, PathBuf};
 use std::{env, fs};
@@ -13,6 +13,6 @@ fn main() {
         .map(PathBuf::from)
         .unwrap_or_default();
     if let Err(error) = fs::write(out.join("console-page"), text) {
-        println!("cargo::error=the console's page cannot be written: {error}");
+        println!("cargo::error=cannot write the console page: {error}");
     }
 }

@@ -1,5 +1,4 @@
-//! Makes code of the services' definitions. The compiler of protobuf is a library, so that
-//! nothing has to be installed.
+//! Generates code from the service definitions. The protobuf compiler is a library, so nothing has to be installed.
 
 use std::error::Error;
 

@@ -11,7 +11,7 @@ use crate::files::{Content, TlsError};
 use crate::server::ServerFiles;
 use crate::trust::believe;
 
-/// The directories where systems keep their trusted roots.
+/// The files in which operating systems store their trusted root certificates.
 const SYSTEM_ROOTS: [&str; 3] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
@@ -72,7 +72,7 @@ impl ClientFiles {
             None => Ok(builder.with_no_client_auth()),
             Some((chain, key)) => builder
                 .with_client_auth_cert(chain, key)
-                .map_err(|error| TlsError::content(Path::new("the own certificate"), error)),
+                .map_err(|error| TlsError::content(Path::new("client certificate"), error)),
         }
     }
 }

@@ -22,11 +22,11 @@ pub enum TlsError {
         path: PathBuf,
         error: std::io::Error,
     },
-    #[error("TLS: {path}: is larger than {FILE_BYTES_MAX} bytes")]
+    #[error("TLS: {path}: file is larger than {FILE_BYTES_MAX} bytes")]
     TooLarge { path: PathBuf },
     #[error("TLS: {path}: {message}")]
     Content { path: PathBuf, message: String },
-    #[error("TLS: the key {key} does not fit the certificate {certificates}")]
+    #[error("TLS: the key {key} does not match the certificate {certificates}")]
     Mismatch { certificates: PathBuf, key: PathBuf },
 }
 
@@ -67,7 +67,7 @@ impl Content {
         match found.collect::<Result<Vec<_>, pem::Error>>() {
             Ok(found) if found.is_empty() => Err(TlsError::content(
                 path,
-                "holds no certificate (PEM: -----BEGIN CERTIFICATE-----)",
+                "no certificate found (PEM: -----BEGIN CERTIFICATE-----)",
             )),
             Ok(found) => Ok(found),
             Err(error) => Err(TlsError::content(path, error)),
@@ -83,10 +83,10 @@ impl Content {
         PrivateKeyDer::from_pem_slice(bytes).map_err(|error| {
             let message = match error {
                 pem::Error::NoItemsFound if contains(bytes, b"ENCRYPTED") => {
-                    "the key has a pass phrase; it must have none".to_string()
+                    "the key has a passphrase, which is not supported".to_string()
                 }
                 pem::Error::NoItemsFound => {
-                    "holds no private key (PEM: PRIVATE KEY, RSA PRIVATE KEY or EC PRIVATE KEY)"
+                    "no private key found (PEM: PRIVATE KEY, RSA PRIVATE KEY or EC PRIVATE KEY)"
                         .to_string()
                 }
                 error => error.to_string(),
@@ -119,7 +119,7 @@ pub(crate) fn ended(path: &Path, expires: i64) -> Option<String> {
     let end =
         chrono::DateTime::from_timestamp(expires, 0).filter(|_| expires != 0 && expires <= now)?;
     Some(format!(
-        "TLS: the certificate {} ended on {}: put a new one in its place",
+        "TLS: the certificate {} expired on {}: replace it",
         path.display(),
         end.format("%Y-%m-%d %H:%M UTC")
     ))
@@ -162,7 +162,7 @@ mod tests {
         assert!(error.to_string().contains("/nowhere/chain.pem"), "{error}");
         let (path, nothing) = content("nothing");
         let error = nothing.certificates(&path).unwrap_err().to_string();
-        assert!(error.contains("some.pem: holds no certificate"), "{error}");
+        assert!(error.contains("some.pem: no certificate found"), "{error}");
         let (path, broken) =
             content("-----BEGIN CERTIFICATE-----\n!!!\n-----END CERTIFICATE-----\n");
         let error = broken.certificates(&path).unwrap_err().to_string();
@@ -175,10 +175,10 @@ mod tests {
             "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n",
         );
         let error = encrypted.private_key(&path).unwrap_err().to_string();
-        assert!(error.contains("some.pem: the key has a pass phrase"));
+        assert!(error.contains("some.pem: the key has a passphrase"));
         let (path, nothing) = content("");
         let error = nothing.private_key(&path).unwrap_err().to_string();
-        assert!(error.contains("some.pem: holds no private key"));
+        assert!(error.contains("some.pem: no private key found"));
     }
 
     #[test]
@@ -186,7 +186,7 @@ mod tests {
         let path = Path::new("own.pem");
         let told = ended(path, 1_700_000_000).unwrap();
         assert!(
-            told.contains("own.pem ended on 2023-11-14 22:13 UTC"),
+            told.contains("own.pem expired on 2023-11-14 22:13 UTC"),
             "{told}"
         );
         assert_eq!(ended(path, 0), None);

@@ -49,7 +49,7 @@ pub struct Renewed<T> {
 
 struct State<T> {
     made: T,
-    /// The files that were last used or refused.
+    /// The files that were last loaded or rejected.
     tried: Option<Vec<Stamp>>,
     /// The files at the last check. They are read when the next check finds them unchanged, so that no half-written
     /// file is used.
@@ -93,9 +93,11 @@ impl<T: Clone + Send + Sync + 'static> Renewed<T> {
         match made {
             Ok(made) => {
                 state.made = made;
-                tracing::info!("new certificates are in force");
+                tracing::info!("certificates reloaded");
             }
-            Err(error) => tracing::error!(%error, "the certificates in force stay"),
+            Err(error) => {
+                tracing::error!(%error, "cannot reload certificates; keeping the current ones")
+            }
         }
     }
 
@@ -115,7 +117,7 @@ impl<T: Clone + Send + Sync + 'static> Renewed<T> {
     }
 
     /// Keeps the value current: reloads it on SIGHUP and when the files change. Regularly passes the current value to
-    /// `seen`. Never returns.
+    /// `observe`. Never returns.
     pub async fn watch(self: Arc<Self>, seen: impl Fn(&T)) {
         let mut hangup = hangups();
         loop {
@@ -130,7 +132,7 @@ impl<T: Clone + Send + Sync + 'static> Renewed<T> {
                 false => own.look(),
             });
             if let Err(error) = looked.await {
-                tracing::error!(%error, "the certificates could not be looked at");
+                tracing::error!(%error, "cannot check the certificate files for changes");
             }
         }
     }
@@ -148,7 +150,7 @@ pub async fn ignore_hangups() {
 
 fn hangups() -> Option<Signal> {
     signal(SignalKind::hangup())
-        .inspect_err(|error| tracing::warn!(%error, "SIGHUP does not reload the certificates"))
+        .inspect_err(|error| tracing::warn!(%error, "cannot install the SIGHUP handler that reloads certificates"))
         .ok()
 }
 

@@ -8,7 +8,7 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{DigitallySignedStruct, RootCertStore, SignatureScheme};
 
-/// Accepts a server whose certificate is signed by a known certificate, or is itself a known one. The latter holds even
+/// Accepts a server whose certificate is signed by a trusted certificate, or is itself trusted. The latter holds even
 /// for a CA certificate, because `openssl req -x509` creates such certificates.
 #[derive(Debug)]
 struct Verifier {

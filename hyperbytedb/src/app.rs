@@ -88,7 +88,7 @@ pub enum AppError {
     Storage(#[from] StorageError),
     #[error("{0}")]
     Chdb(#[from] ChdbError),
-    #[error("no metrics: {0}")]
+    #[error("cannot set up metrics: {0}")]
     Metrics(String),
     #[error("{0}")]
     Server(#[from] ServerError),
@@ -102,7 +102,7 @@ pub enum AppError {
     FirstStart(#[from] FirstStartError),
     /// A data directory of InfluxDB, whose files would be mixed up with the new ones.
     #[error(
-        "{} is a directory of an InfluxDB: start this server with empty directories, then copy the schema and \
+        "{} is an InfluxDB directory: start this server with empty directories, then copy the schema and \
          the points with `hyperbytedb migrate run --from DIRECTORY`, where DIRECTORY holds InfluxDB's meta, data and wal",
         .0.display()
     )]
@@ -346,7 +346,7 @@ fn users(config: &Config, components: &Components) -> Users {
         });
         if let Err(error) = changed {
             // The old hash stays valid, and the next login after a restart tries again.
-            tracing::info!(%error, "a password keeps its old hash");
+            tracing::info!(%error, "cannot upgrade a password hash; keeping the old one");
         }
     })
 }

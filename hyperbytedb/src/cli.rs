@@ -120,7 +120,7 @@ fn parse() -> Arguments {
     Arguments::from_arg_matches(&matches).unwrap_or(arguments)
 }
 
-/// Refuses options for a running node in a restore that fills local directories. Clap's `requires` would also refuse
+/// Rejects connection options in a restore to local directories. Clap's `requires` would also reject
 /// `HYPERBYTEDB_URL`, which is often set for other commands.
 fn check_restore_target(matches: &ArgMatches) -> Result<(), clap::Error> {
     let restore = matches.subcommand_matches("restore");
@@ -131,7 +131,7 @@ fn check_restore_target(matches: &ArgMatches) -> Result<(), clap::Error> {
     let given = options.find(|id| restore.value_source(id) == Some(ValueSource::CommandLine));
     given.map_or(Ok(()), |id| {
         let message = format!(
-            "--{} needs --db: without it, restore fills the directories of --config and contacts no node\n",
+            "--{} needs --db: without it, restore writes to the directories in --config and does not contact a node\n",
             id.replace('_', "-")
         );
         Err(clap::Error::raw(clap::error::ErrorKind::MissingRequiredArgument, message))

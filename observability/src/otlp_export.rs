@@ -66,13 +66,13 @@ impl Target {
         let wrong = |what: &str| Err(format!("{:?} {what}", crate::secrets::redact_url(endpoint)));
         let uri: hyper::Uri = match endpoint.parse() {
             Ok(uri) => uri,
-            Err(_) => return wrong("is no URL such as http://127.0.0.1:4318"),
+            Err(_) => return wrong("is not a URL such as http://127.0.0.1:4318"),
         };
         if uri.scheme_str() != Some("http") {
-            return wrong("must begin with http:// (there is no TLS to collectors)");
+            return wrong("must begin with http:// (TLS to collectors is not supported)");
         }
         let Some(host) = uri.host().filter(|host| !host.is_empty()) else {
-            return wrong("names no host");
+            return wrong("has no host");
         };
         Ok(Self {
             authority: format!("{host}:{}", uri.port_u16().unwrap_or(4318)),
@@ -184,7 +184,7 @@ impl Refused {
 
 async fn post_in_time(target: &Target, body: &Bytes) -> Result<(), Refused> {
     let sent = tokio::time::timeout(LIMIT, post(target, body.clone())).await;
-    sent.unwrap_or_else(|_| Err(Refused::unanswered(format!("no answer within {LIMIT:?}"))))
+    sent.unwrap_or_else(|_| Err(Refused::unanswered(format!("no response within {LIMIT:?}"))))
 }
 
 async fn post(target: &Target, body: Bytes) -> Result<(), Refused> {
@@ -206,7 +206,7 @@ async fn post(target: &Target, body: Bytes) -> Result<(), Refused> {
     match answer {
         Ok(answer) if answer.status().is_success() => Ok(()),
         Ok(answer) => Err(Refused {
-            reason: format!("the collector answered {}", answer.status()),
+            reason: format!("the collector returned {}", answer.status()),
             // The status codes that OTLP defines as retryable.
             may_pass: [429, 502, 503, 504].contains(&answer.status().as_u16()),
         }),

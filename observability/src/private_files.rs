@@ -26,7 +26,7 @@ pub fn make_private(directory: &Path) {
         tracing::warn!(
             directory = %directory.display(),
             %error,
-            "other users of this machine may read what is in this directory: it belongs to another one"
+            "cannot restrict the permissions of a directory owned by another user; other users may be able to read it"
         );
     }
 }
@@ -45,7 +45,7 @@ fn close(directory: &Path) -> io::Result<()> {
             () => Ok(()),
         };
         if let Err(error) = closed {
-            tracing::debug!(path = %entry.path().display(), %error, "not closed");
+            tracing::debug!(path = %entry.path().display(), %error, "cannot restrict permissions");
         }
     }
     fs::set_permissions(directory, Permissions::from_mode(0o700))

@@ -15,7 +15,7 @@ pub fn tell_ready() {
         return;
     };
     if let Err(error) = tell(&socket, "READY=1") {
-        ::tracing::warn!(%error, "{SOCKET}: nobody could be told that this process is ready");
+        ::tracing::warn!(%error, "{SOCKET}: cannot send the readiness notification");
     }
 }
 

@@ -74,7 +74,7 @@ pub fn init(settings: &Settings<'_>) -> Result<(), String> {
     };
     LEVEL
         .set(level)
-        .map_err(|_| "logging is set up already".to_string())
+        .map_err(|_| "logging is already initialized".to_string())
 }
 
 /// The layer that sends spans, if an endpoint is configured. It has its own filter, so traces do not depend on the log
@@ -88,8 +88,9 @@ where
     }
     let target = Target::parse(settings.otlp_endpoint)
         .map_err(|error| format!("logging.otlp_endpoint: {error}"))?;
-    let spans = Exporter::start(target, settings.service)
-        .map_err(|error| format!("logging.otlp_endpoint: no thread to send spans: {error}"))?;
+    let spans = Exporter::start(target, settings.service).map_err(|error| {
+        format!("logging.otlp_endpoint: cannot start the exporter thread: {error}")
+    })?;
     let crates = settings.crates.iter();
     let wanted = Targets::new().with_targets(crates.map(|name| (*name, ::tracing::Level::DEBUG)));
     let layer = OtlpLayer::new(spans, settings.otlp_sample_ratio);
@@ -114,7 +115,7 @@ pub fn check_level(level: &str) -> Result<(), String> {
 
 fn filter_of(level: &str) -> Result<EnvFilter, String> {
     if level.trim().is_empty() {
-        return Err("is empty".to_string());
+        return Err("must not be empty".to_string());
     }
     // A word that is not a level would count as the name of a crate, which is certainly a mistake.
     let is_word = level.bytes().all(|byte| byte.is_ascii_alphanumeric());
@@ -123,9 +124,9 @@ fn filter_of(level: &str) -> Result<EnvFilter, String> {
             .parse::<tracing_subscriber::filter::LevelFilter>()
             .is_err()
     {
-        return Err(format!("{level:?} is no level"));
+        return Err(format!("{level:?} is not a log level"));
     }
-    EnvFilter::try_new(level).map_err(|error| format!("{level:?} is not understood: {error}"))
+    EnvFilter::try_new(level).map_err(|error| format!("{level:?} is not a valid filter: {error}"))
 }
 
 /// The current level; `None` before [`init`].

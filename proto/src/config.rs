@@ -14,7 +14,7 @@ pub use section::{Key, Section};
 use crate::ids::NODE_ID_MAX;
 use crate::limits::MESSAGE_BYTES_MAX;
 
-/// The maximum length of a Unix socket's path: the address has room for 107 bytes on Linux and 103 on other systems.
+/// The maximum length of a Unix socket's path: the address can hold 107 bytes on Linux and 103 on other systems.
 pub const SOCKET_PATH_BYTES_MAX: usize = 100;
 /// The database's socket in `socket_dir`.
 pub const DATABASE_SOCKET: &str = "database.sock";
@@ -44,8 +44,8 @@ crate::section! {
     pub struct Cluster {
         /// Run this node as a member of a cluster. Requires a replicator next to the database.
         pub enabled: bool = false,
-        /// ID of this node, from 1 to 1023, unique in the cluster. It is part of the versions of writes: never change
-        /// it.
+        /// ID of this node, from 1 to 1023, unique in the cluster. Never change it: it is part of the version of every
+        /// write.
         pub node_id: u32 = 1,
         /// `host:port` at which other nodes reach this node's HTTP server.
         pub cluster_addr: String = "127.0.0.1:8086".into(),
@@ -62,25 +62,25 @@ crate::section! {
         pub database_grpc_addr: String = String::new(),
         /// Like `cluster.database_grpc_addr`, for the replicator. Set both or neither.
         pub replicator_grpc_addr: String = String::new(),
-        /// Directory of the replicator's hints, Raft log and state.
+        /// Directory for the replicator's hint log, Raft log and state.
         pub replicator_dir: String = "./replicator".into(),
-        /// Separate directory for the hints. Empty = below `cluster.replicator_dir`.
+        /// Separate directory for the hint log. Empty = a subdirectory of `cluster.replicator_dir`.
         pub replication_log_dir: String = String::new(),
-        /// Separate directory for the Raft log. Empty = below `cluster.replicator_dir`.
+        /// Separate directory for the Raft log. Empty = a subdirectory of `cluster.replicator_dir`.
         pub raft_dir: String = String::new(),
-        /// Shared secret that authenticates the requests of nodes. Required with `auth.enabled`, unless nodes present
+        /// Shared secret that authenticates requests between nodes. Required with `auth.enabled`, unless nodes present
         /// certificates (`server.tls_client_ca_path`).
         pub secret: String = String::new(),
-        /// PEM file with the CA certificates for other nodes. Empty = this node's own certificate and the CAs that the
-        /// system trusts.
+        /// PEM file with the CA certificates used to verify other nodes. Empty = trust this node's own certificate and
+        /// the system's CAs.
         pub tls_ca_path: String = String::new(),
-        /// Seconds between the heartbeats that show nodes as connected.
+        /// Seconds between heartbeats, which determine whether a node is shown as connected.
         pub heartbeat_interval_secs: u64 = 2,
         /// Number of missed heartbeats after which a node is shown as disconnected.
         pub heartbeat_miss_threshold: u64 = 5,
-        /// Maximum MiB of WAL to retain for a replicator that does not respond.
+        /// Maximum MiB of WAL to retain for an unresponsive replicator.
         pub feed_retain_max_mb: u64 = 4096,
-        /// Maximum number of seconds to retain it.
+        /// Maximum age in seconds of the WAL retained for an unresponsive replicator.
         pub feed_retain_max_age_secs: u64 = 86_400,
         /// Maximum difference in milliseconds between a node's clock and the cluster time.
         pub max_clock_skew_ms: u64 = 10_000,
@@ -111,11 +111,11 @@ crate::section! {
         pub replicate_receiver_workers: usize = 1,
         /// No effect: accepted so that existing configuration files still load.
         pub replication_truncate_stale_peer_multiplier: u64 = 2,
-        /// Compare data with other nodes and fetch what is missing.
+        /// Enable anti-entropy: compare data with other nodes and fetch what is missing.
         pub anti_entropy_enabled: bool = true,
-        /// Seconds between comparisons. Data known to be missing is fetched immediately.
+        /// Seconds between anti-entropy runs. Data known to be missing is fetched immediately.
         pub anti_entropy_interval_secs: u64 = 60,
-        /// Maximum KiB to fetch per second. Does not apply to the initial sync of an empty node.
+        /// Rate limit of anti-entropy in KiB per second. Does not apply to the initial sync of an empty node.
         pub anti_entropy_rate_kb: u64 = 8192,
         /// Answer queries during the initial sync of an empty node, from the data received so far. Otherwise, queries
         /// get 503.
@@ -133,9 +133,9 @@ crate::section! {
         /// `async`: when the write is on this node's disk. `sync_quorum`: when it is on the disks of
         /// `cluster.replication.sync_quorum.min_acks` nodes.
         pub mode: Mode = Mode::Async,
-        /// Milliseconds that a write waits for other nodes before it gets 503. Its outcome is unknown then.
+        /// Milliseconds that a write waits for other nodes before it fails with 503. The write may still succeed.
         pub ack_timeout_ms: u64 = 5000,
-        /// The required number of nodes.
+        /// The number of nodes that `sync_quorum` mode waits for.
         pub sync_quorum: SyncQuorum = SyncQuorum::default(),
     }
 }
@@ -190,18 +190,18 @@ impl<'de> Deserialize<'de> for MinAcks {
             Told::Text(text) if text == "majority" => return Ok(MinAcks::Majority),
             Told::Text(text) => text.parse().ok(),
         };
-        number
-            .map(MinAcks::Number)
-            .ok_or_else(|| serde::de::Error::custom("min_acks: \"majority\" or a number of nodes"))
+        number.map(MinAcks::Number).ok_or_else(|| {
+            serde::de::Error::custom("min_acks: expected \"majority\" or a number of nodes")
+        })
     }
 }
 
 crate::section! {
-    /// Hints: writes that the replicator stores for unreachable nodes.
+    /// Hinted handoff: the replicator stores writes for unreachable nodes as hints, and delivers them later.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     #[serde(default)]
     pub struct HintedHandoff {
-        /// Store hints on disk. Otherwise, nodes fetch what they missed from the files of another node.
+        /// Store hints on disk. Otherwise, nodes fetch what they missed through anti-entropy.
         pub enabled: bool = true,
         /// Maximum MiB of hints for all nodes together.
         pub max_hint_mb: u64 = 8192,
@@ -273,7 +273,7 @@ impl Cluster {
         asked.max(MESSAGE_BYTES_MAX)
     }
 
-    /// All mistakes, each as a sentence that begins with the key. Empty if the cluster is disabled.
+    /// All validation errors, each as a message that begins with the key. Empty if the cluster is disabled.
     #[must_use]
     pub fn mistakes(&self, around: Surroundings) -> Vec<String> {
         if !self.enabled {
@@ -335,7 +335,7 @@ impl Cluster {
         );
         unless(
             self.cluster_addr != self.replicator_address(),
-            "cluster.replicator_addr: must differ from the address of the database, cluster.cluster_addr",
+            "cluster.replicator_addr: must differ from the database address, cluster.cluster_addr",
         );
         if self.database_grpc_addr.is_empty() {
             let longest = [DATABASE_SOCKET, REPLICATOR_SOCKET]
@@ -344,7 +344,7 @@ impl Cluster {
                 .max();
             unless(
                 longest.is_some_and(|bytes| bytes <= SOCKET_PATH_BYTES_MAX),
-                "cluster.socket_dir: is too long: the paths of the sockets in it must not exceed 100 bytes",
+                "cluster.socket_dir: path is too long: the socket paths in it must not exceed 100 bytes",
             );
         }
     }
@@ -408,13 +408,13 @@ impl Cluster {
 }
 
 impl HintedHandoff {
-    /// All mistakes, each as a sentence that begins with the key.
+    /// All validation errors, each as a message that begins with the key.
     #[must_use]
     pub fn mistakes(&self) -> Vec<String> {
         let mut mistakes = Vec::new();
         if self.enabled && self.max_hint_mb == 0 {
             mistakes.push(
-                "hinted_handoff.max_hint_mb: must be above 0; enabled = false keeps no hints"
+                "hinted_handoff.max_hint_mb: must be above 0; set enabled = false to disable hints"
                     .to_string(),
             );
         }

@@ -1,10 +1,10 @@
 //! The header of a WAL entry in format 2, as far as replication needs it. The rest belongs to the storage engine, and
 //! is sent unchanged.
 //!
-//! All numbers are little-endian: format (1 byte, 2), version (8), flags (1), kind (1), origin node (8), origin log
-//! (8), origin position (8), position of the previous own entry (8), schema index (8), database and policy (each as a
-//! length of 4 bytes and the name), payload. Own entries have zeros as their origin, which is given by their position
-//! in the WAL.
+//! All numbers are little-endian: format (1 byte, 2), version (8), flags (1), kind (1), origin node (8), origin WAL
+//! (8), origin position (8), position of the previous local entry (8), schema index (8), database and policy (each as a
+//! length of 4 bytes and the name), payload. The origin fields of local entries are zero, because their position in the
+//! WAL identifies them.
 
 use crate::ids::{LogId, NodeId};
 
@@ -57,7 +57,7 @@ pub struct Header<'a> {
     pub origin_node: NodeId,
     pub origin_log: LogId,
     pub origin_position: u64,
-    /// The position of the previous own entry in its WAL.
+    /// The position of the previous local entry in its WAL.
     pub after: u64,
     /// The schema index that the origin had reached when it accepted the entry.
     pub schema_index: u64,
@@ -66,18 +66,18 @@ pub struct Header<'a> {
     pub payload: &'a [u8],
 }
 
-/// The reason why bytes are no valid entry.
+/// The reason why bytes are not a valid entry.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EntryError {
-    #[error("it ends after {0} bytes, within its head")]
+    #[error("entry header is truncated after {0} bytes")]
     TooShort(usize),
-    #[error("its format is {0}; this version reads format {FORMAT}: upgrade this node")]
+    #[error("unsupported entry format {0}; this version reads format {FORMAT}: upgrade this node")]
     Format(u8),
-    #[error("its kind is {0}, which this version does not know: upgrade this node")]
+    #[error("unknown entry kind {0}: upgrade this node")]
     Kind(u8),
-    #[error("it comes from node {0}; ids end at 1023")]
+    #[error("invalid origin node {0}; the maximum id is 1023")]
     Node(u64),
-    #[error("the name of its {0} is longer than {NAME_BYTES_MAX} bytes or no UTF-8")]
+    #[error("{0} name is longer than {NAME_BYTES_MAX} bytes or not valid UTF-8")]
     Name(&'static str),
 }
 
@@ -85,7 +85,7 @@ impl<'a> Header<'a> {
     /// Decodes the header of an entry.
     ///
     /// # Errors
-    /// When the bytes are no entry of format 2.
+    /// When the bytes are not an entry of format 2.
     pub fn read(bytes: &'a [u8]) -> Result<Self, EntryError> {
         match bytes.first() {
             Some(&FORMAT) => {}

@@ -56,7 +56,7 @@ codes! {
     /// The other process of the node does not answer.
     DatabaseDown = "database_down", Unavailable, 503;
     ReplicatorDown = "replicator_down", Unavailable, 503;
-    /// The receiver is not ready yet: ask again.
+    /// The receiver is not ready yet: retry.
     NotReady = "not_ready", Unavailable, 503;
     /// The clock of the leader is not trusted.
     ClockWrong = "clock_wrong", Unavailable, 503;
@@ -74,7 +74,7 @@ codes! {
     SeedSetsDiffer = "seed_sets_differ", FailedPrecondition, 409;
     /// The two nodes have no common version of the protocol.
     Protocol = "protocol", Unimplemented, 505;
-    /// The log id does not belong to the receiver's database.
+    /// The WAL id does not belong to the receiver's database.
     OtherLog = "other_log", FailedPrecondition, 409;
     /// Entries before the requested ones are missing: `after` is above the watermark.
     Behind = "behind", OutOfRange, 409;
@@ -84,7 +84,7 @@ codes! {
     Malformed = "malformed", InvalidArgument, 400;
     /// The requested change of members is not possible.
     MembersRefused = "members_refused", FailedPrecondition, 400;
-    /// The schema refuses a change, for instance because a database, policy or user exists or does not.
+    /// The schema rejects a change, for instance because a database, policy or user exists or does not.
     SchemaRefused = "schema_refused", FailedPrecondition, 400;
     /// This version does not know the change.
     UnknownChange = "unknown_change", Unimplemented, 400;

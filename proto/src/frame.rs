@@ -64,12 +64,12 @@ pub struct Body {
     pub is_compressed: bool,
 }
 
-/// The reason why bytes are no valid body.
+/// The reason why bytes are not a valid body.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
-    #[error("the body ends within entry {0}")]
+    #[error("the body is truncated in entry {0}")]
     TooShort(usize),
-    #[error("entry {0} is at position {1}, which does not follow on the one before")]
+    #[error("entry {0} has position {1}, which is not after the previous entry")]
     Order(usize, u64),
     #[error("a number in entry {0} has more than 64 bits")]
     Number(usize),
@@ -232,7 +232,7 @@ mod tests {
             prop_assume!(!frames.is_empty());
             let body = encode(&frames).unwrap();
             let cut = cut.index(body.bytes.len());
-            // A body that is cut between two entries is valid; only `through` shows that entries are missing.
+            // A body that is truncated between two entries is valid; only `through` shows that entries are missing.
             match decode(body.bytes.slice(..cut), body.is_compressed, MAX) {
                 Ok(read) => prop_assert!(read.len() < frames.len() && read[..] == frames[..read.len()]),
                 Err(FrameError::TooShort(_) | FrameError::Compression(_)) => {}

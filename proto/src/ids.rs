@@ -20,9 +20,9 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// The error for a text that is no id.
+/// The error for a text that is not a valid id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{text:?} is no identity: {wanted} hexadecimal digits are")]
+#[error("{text:?} is not a valid id: expected {wanted} hexadecimal digits")]
 pub struct NoIdentity {
     text: String,
     wanted: usize,

@@ -46,7 +46,7 @@ fn at_most(what: &str, count: usize, max: usize) -> Result<(), ClusterError> {
     match count <= max {
         true => Ok(()),
         false => Err(malformed(format!(
-            "{what}: {count}, at most {max} are taken"
+            "{what}: {count} exceeds the limit of {max}"
         ))),
     }
 }
@@ -58,7 +58,7 @@ fn malformed(message: String) -> ClusterError {
 fn id_or_nothing(what: &str, bytes: &[u8]) -> Result<(), ClusterError> {
     match bytes.len() {
         0 | 16 => Ok(()),
-        other => Err(malformed(format!("{what}: {other} bytes, 16 are wanted"))),
+        other => Err(malformed(format!("{what}: expected 16 bytes, got {other}"))),
     }
 }
 
@@ -87,7 +87,7 @@ impl Check for v1::ApplyRequest {
             }
             id_or_nothing("request_id", &entry.request_id)?;
         }
-        // Changes were checked before they were decided. Refusing one now would block all later ones for ever.
+        // Changes were checked before they were committed. Rejecting one now would block all later ones for ever.
         Ok(())
     }
 }
@@ -105,12 +105,12 @@ impl Check for v1::Change {
                 at_most("members to remove", set.remove.len(), MEMBERS_MAX)
             }
             Some(Kind::SetClusterId(set)) if set.cluster_id.len() != 16 => {
-                Err(malformed("cluster_id: 16 bytes are wanted".into()))
+                Err(malformed("cluster_id: expected 16 bytes".into()))
             }
             Some(_) => Ok(()),
             None => Err(ClusterError::new(
                 ErrorCode::UnknownChange,
-                "a change that this version does not know: upgrade this node",
+                "unknown kind of schema change: upgrade this node",
             )),
         }
     }
@@ -119,11 +119,11 @@ impl Check for v1::Change {
 impl Check for v1::ProposeRequest {
     fn check(&self) -> Result<(), ClusterError> {
         if self.request_id.len() != 16 {
-            return Err(malformed("request_id: 16 bytes are wanted".into()));
+            return Err(malformed("request_id: expected 16 bytes".into()));
         }
         match &self.change {
             Some(change) if change.encoded_len() > CHANGE_BYTES_MAX => Err(malformed(format!(
-                "the change has {} bytes, and other nodes take {CHANGE_BYTES_MAX}: make it in parts",
+                "the change has {} bytes, but nodes accept at most {CHANGE_BYTES_MAX}: split it into smaller changes",
                 change.encoded_len()
             ))),
             Some(change) => change.check(),
@@ -137,7 +137,7 @@ impl Check for v1::Introduction {
         let sender = self
             .sender
             .as_ref()
-            .ok_or_else(|| malformed("a Hello without sender".into()))?;
+            .ok_or_else(|| malformed("heartbeat has no sender".into()))?;
         sender.check()?;
         at_most("peers", self.peers.len(), MEMBERS_MAX)?;
         at_most("peers behind", self.behind.len(), MEMBERS_MAX)?;
@@ -151,7 +151,10 @@ impl Check for v1::Sender {
         id_or_nothing("cluster_id", &self.cluster_id)?;
         match (1..=crate::ids::NODE_ID_MAX).contains(&self.node_id) {
             true => Ok(()),
-            false => Err(malformed(format!("node_id: {} is none", self.node_id))),
+            false => Err(malformed(format!(
+                "node_id: {} is out of range",
+                self.node_id
+            ))),
         }
     }
 }
@@ -178,13 +181,13 @@ impl Check for v1::CloseGapsRequest {
 
 impl Check for v1::SnapshotChunk {
     fn check(&self) -> Result<(), ClusterError> {
-        at_most("bytes of a chunk", self.data.len(), CHUNK_BYTES_MAX)
+        at_most("chunk size", self.data.len(), CHUNK_BYTES_MAX)
     }
 }
 
 impl Check for v1::RaftSnapshotChunk {
     fn check(&self) -> Result<(), ClusterError> {
-        at_most("bytes of a chunk", self.data.len(), CHUNK_BYTES_MAX)
+        at_most("chunk size", self.data.len(), CHUNK_BYTES_MAX)
     }
 }
 

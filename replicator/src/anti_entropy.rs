@@ -20,7 +20,7 @@
 //!
 //! `task` runs one session at a time, in this order of priority:
 //!
-//! 1. The initial sync of an incomplete node (`filling`). It has no rate limit and runs even if anti-entropy is
+//! 1. The initial sync of an incomplete node (`initial_sync`). It has no rate limit and runs even if anti-entropy is
 //!    disabled, because the node cannot answer queries until it ends.
 //! 2. A session with the peer that can close the most gaps.
 //! 3. A routine session at the configured interval, with each peer in turn.

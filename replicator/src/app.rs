@@ -70,7 +70,10 @@ impl Environment {
         let directory = PathBuf::from(config.cluster.raft_dir());
         let raft = crate::raft::disk::RocksDisk::open(&directory);
         let raft = raft.map_err(|error| {
-            AppError::Disk(format!("Raft's log in {}: {error}", directory.display()))
+            AppError::Disk(format!(
+                "cannot open the Raft log in {}: {error}",
+                directory.display()
+            ))
         })?;
         Ok(Self {
             hints: Arc::new(hints),
@@ -189,12 +192,12 @@ impl Drop for App {
         if let Some(socket) = &self.socket
             && let Err(error) = std::fs::remove_file(socket)
         {
-            tracing::debug!(%error, "the socket stays");
+            tracing::debug!(%error, "cannot remove the socket file");
         }
     }
 }
 
-/// Founds a new cluster with the schema of this node's database, see [`alone::found`](form::alone::found).
+/// Founds a new cluster with the schema of this node's database, see [`form::standalone::bootstrap`].
 ///
 /// # Errors
 /// When the database does not respond, or a directory cannot be written.

@@ -7,9 +7,9 @@ use figment::providers::{Env, Format, Serialized};
 use proto::config::{Cluster, HintedHandoff, Surroundings, Toml};
 use serde::{Deserialize, Serialize};
 
-/// All mistakes of a configuration, each with its key.
+/// All errors in a configuration, each with its key.
 #[derive(Debug, thiserror::Error)]
-#[error("the configuration has {} mistake(s):\n  {}", .0.len(), .0.join("\n  "))]
+#[error("the configuration has {} error(s):\n  {}", .0.len(), .0.join("\n  "))]
 pub struct ConfigError(pub Vec<String>);
 
 const ENV_PREFIX: &str = "HYPERBYTEDB__";
@@ -70,15 +70,12 @@ impl Default for Logging {
 /// Loads the configuration.
 ///
 /// # Errors
-/// Lists every mistake in the configuration.
+/// Lists every error in the configuration.
 pub fn load(file: Option<&Path>) -> Result<Config, ConfigError> {
     let mut figment = Figment::from(Serialized::defaults(Config::default()));
     if let Some(file) = file {
         if !file.is_file() {
-            let message = format!(
-                "--config: {} is not a file that can be read",
-                file.display()
-            );
+            let message = format!("--config: {} is not a readable file", file.display());
             return Err(ConfigError(vec![message]));
         }
         figment = figment.merge(Toml::file(file));
@@ -91,7 +88,7 @@ pub fn load(file: Option<&Path>) -> Result<Config, ConfigError> {
     mistakes.extend(config.hinted_handoff.mistakes());
     if !config.cluster.enabled {
         mistakes.push(
-            "cluster.enabled: is off; a node that stands alone needs no replicator".to_string(),
+            "cluster.enabled: is false; a standalone node does not need a replicator".to_string(),
         );
     }
     match mistakes.is_empty() {

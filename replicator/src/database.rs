@@ -99,7 +99,7 @@ impl Database {
                     Address::Unix(path) => path.display().to_string(),
                     Address::Tcp(address) => address.clone(),
                 };
-                let message = format!("the database of this node does not answer ({address})");
+                let message = format!("the database of this node does not respond ({address})");
                 ClusterError::new(ErrorCode::DatabaseDown, message)
             }
             _ => error,
@@ -177,13 +177,13 @@ impl Database {
             header = header.or(chunk.header);
             data.extend_from_slice(&chunk.data);
             if data.len() > SNAPSHOT_BYTES_MAX {
-                return Err(malformed("the database's snapshot is above 1 GiB"));
+                return Err(malformed("the database's snapshot exceeds 1 GiB"));
             }
         }
         let header = header.ok_or_else(|| malformed("the database's snapshot has no header"))?;
         match header.bytes == data.len() as u64 {
             true => Ok((header, data.into())),
-            false => Err(malformed("the database's snapshot is not complete")),
+            false => Err(malformed("the database's snapshot is incomplete")),
         }
     }
 
@@ -200,7 +200,7 @@ impl Database {
     /// The digests of measurements.
     ///
     /// # Errors
-    /// When the database does not respond, or a file is damaged.
+    /// When the database does not respond, or a file is corrupt.
     pub async fn digests(&self, request: DigestsRequest) -> Result<DigestsResponse, ClusterError> {
         let request = self.request(request, Some(COMPARE_TIMEOUT));
         let answer = self.calls.clone().digests(request).await;
@@ -210,7 +210,7 @@ impl Database {
     /// The digests of each series in a measurement.
     ///
     /// # Errors
-    /// When the database does not respond, or a file is damaged.
+    /// When the database does not respond, or a file is corrupt.
     pub async fn series_digests(
         &self,
         request: SeriesDigestsRequest,
@@ -275,7 +275,7 @@ impl Database {
     /// Replaces the whole schema.
     ///
     /// # Errors
-    /// When the database does not respond, or refuses the snapshot.
+    /// When the database does not respond, or rejects the snapshot.
     pub async fn install_snapshot(
         &self,
         header: SnapshotHeader,

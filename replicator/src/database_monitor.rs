@@ -40,12 +40,12 @@ pub async fn watch(node: Arc<Node>) {
         if let Some(wrong) = status::wrong_clock(&node)
             && clock.is_due()
         {
-            tracing::error!("{wrong}: set it right");
+            tracing::error!("{wrong}: correct the system clock");
         }
         let is_rolled_back = *node.alarms.is_rolled_back.borrow();
         if is_rolled_back && let Err(error) = renew(&node).await {
             tracing::error!(
-                "this node was reset to an earlier state and cannot start over: {error}"
+                "this node was rolled back to an earlier state and cannot reset its identity: {error}"
             );
         }
         tokio::time::sleep(EACH).await;
@@ -68,7 +68,7 @@ pub async fn refresh(node: &Node) {
     };
     if state.node_id != node.config.cluster.node_id {
         let trouble = format!(
-            "the database calls itself node {}, this replicator node {}: both read one file",
+            "the database has node id {}, but this replicator has {}: both must use the same configuration file",
             state.node_id, node.config.cluster.node_id
         );
         *node.observed.trouble.lock() = Some(trouble);

@@ -1,4 +1,4 @@
-//! Nodes send each other a Hello every few seconds, with their identity, progress and clock.
+//! Nodes send each other a heartbeat (the `Hello` call) every few seconds, with their identity, progress and clock.
 
 pub mod fitness;
 pub mod introduction;
@@ -24,7 +24,7 @@ const LIMIT: Duration = Duration::from_secs(2);
 /// The interval until the cluster is founded.
 const EAGER: Duration = Duration::from_millis(500);
 
-/// Sends a Hello to all peers periodically. Never returns.
+/// Sends a heartbeat to all peers periodically. Never returns.
 pub async fn run(node: Arc<Node>) {
     let mut rounds = tokio::task::JoinSet::new();
     let mut running: Vec<String> = Vec::new();
@@ -49,13 +49,13 @@ pub async fn run(node: Arc<Node>) {
         while let Some(done) = rounds.try_join_next() {
             match done {
                 Ok(address) => running.retain(|held| *held != address),
-                Err(error) => tracing::error!(%error, "Hello request failed unexpectedly"),
+                Err(error) => tracing::error!(%error, "heartbeat task failed unexpectedly"),
             }
         }
     }
 }
 
-/// Sends a Hello to one peer.
+/// Sends a heartbeat to one peer.
 ///
 /// # Errors
 /// The reason why there is no response.
@@ -91,14 +91,14 @@ async fn greet(node: &Arc<Node>, peer: &Peer) -> Result<(), String> {
             if error.code == ErrorCode::WrongSecret {
                 tracing::error!(peer = peer.address, "cluster.secret differs: {error}");
             } else {
-                tracing::debug!(peer = peer.address, %error, "no Hello");
+                tracing::debug!(peer = peer.address, %error, "heartbeat failed");
             }
             Err(reason)
         }
     }
 }
 
-/// The root cause of an error, which names the certificate or the node that refuses.
+/// The root cause of an error, which names the certificate or the node that rejects the connection.
 fn cause_of(error: &dyn std::error::Error) -> String {
     let mut cause = error;
     while let Some(earlier) = cause.source() {
@@ -123,15 +123,17 @@ fn take_answer(node: &Node, peer: &Peer, answer: HelloResponse, exchange: &Excha
     let is_removed = ErrorCode::of(&answer.refused_code) == Some(ErrorCode::Removed);
     *node.removed.lock() = is_removed.then(|| answer.refused.clone());
     if !answer.refused_code.is_empty() {
-        node.directory
-            .block(&peer.address, Some(format!("it says: {}", answer.refused)));
+        node.directory.block(
+            &peer.address,
+            Some(format!("the peer rejected this node: {}", answer.refused)),
+        );
         return;
     }
     let told = me.sender.as_ref().map(|sender| sender.cluster_addr.clone());
     if told.as_deref() != Some(peer.address.as_str()) {
         let reason = format!(
-            "the node at {} calls itself {}: cluster.peers and its cluster.cluster_addr must be \
-             the same text",
+            "the node at {} identifies itself as {}: its entry in cluster.peers must match its \
+             cluster.cluster_addr exactly",
             peer.address,
             told.unwrap_or_default()
         );
@@ -154,7 +156,11 @@ async fn find_replicator(node: &Node, peer: &Peer) {
     let found = page.as_deref().ok().and_then(replicator_in);
     match found {
         Some(address) => node.directory.set_replicator(&peer.address, &address),
-        None => tracing::debug!(peer = peer.address, header = header::CLUSTER, "not found"),
+        None => tracing::debug!(
+            peer = peer.address,
+            header = header::CLUSTER,
+            "replicator not found"
+        ),
     }
 }
 

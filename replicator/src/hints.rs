@@ -1,4 +1,4 @@
-//! The hint log: entries on this node's disk for peers that are away (hinted handoff).
+//! The hint log: entries on this node's disk for unreachable peers (hinted handoff).
 
 mod memory;
 #[cfg(feature = "rocks")]
@@ -19,10 +19,10 @@ pub use task::{HintTask, Hinting};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HintError {
     /// Nothing was written. A retry may succeed.
-    #[error("the hint log in {path} cannot be used: {message}")]
+    #[error("cannot access the hint log in {path}: {message}")]
     Io { path: String, message: String },
     /// A sync failed. The state of the disk is unknown, so the process must exit.
-    #[error("the hint log in {path} could not be made durable ({message}); it must be opened anew")]
+    #[error("cannot sync the hint log in {path} to disk ({message}); it must be reopened")]
     Poisoned { path: String, message: String },
 }
 

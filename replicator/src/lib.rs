@@ -1,5 +1,5 @@
 //! The replicator of a node. It sends the writes of the node's database to its peers, stores them as hints while a peer
-//! is away, and orders schema changes with the other replicators through Raft.
+//! is unreachable, and orders schema changes with the other replicators through Raft.
 //!
 //! Decisions are pure functions, tested with random histories, and tasks carry them out. The clock, random numbers and
 //! sockets come from an environment that simulations replace.

@@ -44,7 +44,7 @@ pub struct Node {
     pub settling: Settling,
     pub last_runs: watch::Sender<LastRuns>,
     pub is_draining: AtomicBool,
-    /// The message of a peer that refuses this node, because it was removed from the cluster.
+    /// The message of a peer that rejects this node, because it was removed from the cluster.
     pub removed: Mutex<Option<String>>,
 }
 
@@ -53,7 +53,7 @@ pub struct Node {
 pub struct Observed {
     /// `None` while the database does not respond.
     pub state: watch::Sender<Option<StateResponse>>,
-    /// Kept while the database is silent.
+    /// Retained while the database does not respond.
     pub catalog: RwLock<DataIdentity>,
     /// The reason why the database cannot be used; `None` after a success.
     pub trouble: Mutex<Option<String>>,
@@ -151,7 +151,7 @@ impl Node {
         }
     }
 
-    /// The silence after which a peer counts as disconnected.
+    /// The time without a heartbeat after which a peer counts as disconnected.
     #[must_use]
     pub fn silence(&self) -> Duration {
         let cluster = &self.config.cluster;

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use rocksdb::{DB, DBCompressionType, Options, WriteOptions};
 
-/// Opens or creates a database. A damaged one is replaced by an empty one, because RocksDB would silently drop all
-/// records after the damage, and other nodes have its content.
+/// Opens or creates a database. A corrupt one is replaced by an empty one, because RocksDB would silently drop all
+/// records after the corruption, and other nodes have its content.
 ///
 /// # Errors
 /// When the directory cannot be used, or is in use by another process.
@@ -26,12 +26,12 @@ pub fn open(
             Err(error) if rocksdb_files::reports_damage(&error) => error.to_string(),
             Err(error) if rocksdb_files::reports_lock(&error) => {
                 let path = path.display();
-                return Err(format!("a replicator runs in {path}: stop it first"));
+                return Err(format!("another replicator is using {path}: stop it first"));
             }
             Err(error) => return Err(error.to_string()),
         },
     };
-    tracing::error!(path = %path.display(), damage, "database is damaged; starting with an empty one");
+    tracing::error!(path = %path.display(), damage, "database is corrupt; starting with an empty one");
     give_up()
         .and_then(|()| std::fs::remove_dir_all(path))
         .and_then(|()| std::fs::create_dir_all(path))
@@ -92,7 +92,7 @@ mod tests {
         }
     }
 
-    /// Flips a bit, but not at the end of a file: damage there could also be the effect of a power loss.
+    /// Flips a bit, but not at the end of a file: corruption there could also be the effect of a power loss.
     fn damage(directory: &Path, dice: &mut StdRng) -> String {
         let files = std::fs::read_dir(directory).unwrap();
         let mut files: Vec<PathBuf> = files.map(|entry| entry.unwrap().path()).collect();
@@ -109,7 +109,7 @@ mod tests {
         format!("byte {at} of {}", file.display())
     }
 
-    /// `DAMAGE_SEEDS=1000` tries that many seeds (`make damage`).
+    /// `DAMAGE_SEEDS=1000` tries that many seeds. `make damage` selects this test by the word "damage" in its name.
     #[test]
     fn a_damaged_database_has_all_its_records_or_none() {
         let seeds = std::env::var("DAMAGE_SEEDS").ok();

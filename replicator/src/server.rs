@@ -49,7 +49,7 @@ pub fn bind_unix(path: &Path) -> io::Result<UnixListener> {
         if std::os::unix::net::UnixStream::connect(path).is_ok() {
             return Err(io::Error::new(
                 io::ErrorKind::AddrInUse,
-                "another process listens there",
+                "another process is listening on this socket",
             ));
         }
         std::fs::remove_file(path)?;
@@ -74,7 +74,8 @@ fn is_known(headers: &HeaderMap, secret: &str) -> bool {
 }
 
 fn wrong_secret(who: &str) -> Response<Body> {
-    let message = format!("{who} shows another cluster.secret: nodes of a cluster share one");
+    let message =
+        format!("{who} sent a different cluster.secret: it must be the same on all nodes");
     tracing::error!("{message}");
     Status::from(ClusterError::new(ErrorCode::WrongSecret, message)).into_http()
 }
@@ -106,8 +107,8 @@ pub async fn serve_peers(node: Arc<Node>, listener: Box<dyn Listener>) {
             };
             match tokio::time::timeout(HANDSHAKE_LIMIT, acceptor.accept(stream)).await {
                 Ok(Ok(stream)) => peer_connection(node, access, Box::new(stream), from).await,
-                Ok(Err(error)) => tracing::debug!(%from, %error, "no TLS"),
-                Err(_) => tracing::debug!(%from, "no TLS within 5 s"),
+                Ok(Err(error)) => tracing::debug!(%from, %error, "TLS handshake failed"),
+                Err(_) => tracing::debug!(%from, "TLS handshake timed out after 5 s"),
             }
         });
     }

@@ -159,7 +159,7 @@ pub fn wrong_clock(node: &Node) -> Option<String> {
     let bound = node.config.cluster.max_clock_skew_ms;
     (offset.unsigned_abs() > bound).then(|| {
         format!(
-            "clock: this node's clock is {} ms from cluster time, above {bound} ms \
+            "clock: this node's clock is {} ms from cluster time, more than {bound} ms \
              (cluster.max_clock_skew_ms)",
             -offset
         )
@@ -172,7 +172,7 @@ pub fn degraded(node: &Node) -> Vec<String> {
     let mut told = Vec::new();
     if node.observed.state.borrow().is_none() {
         let trouble = node.observed.trouble.lock().clone();
-        told.push(trouble.unwrap_or_else(|| "the database of this node does not answer".into()));
+        told.push(trouble.unwrap_or_else(|| "the database of this node does not respond".into()));
     }
     told.extend(wrong_clock(node));
     told.extend(node.directory.tls().get().ended());

@@ -79,7 +79,7 @@ async fn three_nodes_found_a_cluster_and_put_changes_in_one_order() {
         .collect();
     wanted.sort();
     same_everywhere(&cluster, &[0, 1, 2], &wanted).await;
-    // A refused change is refused on every node.
+    // A rejected change is rejected on every node.
     assert_eq!(
         create(&node(&cluster, 1), "d00").await.unwrap(),
         ErrorCode::SchemaRefused.text()
@@ -165,7 +165,7 @@ async fn without_a_majority_nothing_is_decided_and_it_is_said_why() {
     let told = create(&alone, "b").await.unwrap_err();
     assert!(began.elapsed() < Duration::from_secs(12));
     assert_eq!(told.code, ErrorCode::NoLeader, "{told}");
-    assert!(told.message.contains("1 of 3 members answers"), "{told}");
+    assert!(told.message.contains("1 of 3 members responds"), "{told}");
     assert!(read_index::read_index(&alone).await.is_err());
     cluster.nodes[rest[0]].start_replicator().await;
     wait_until("there is one again", || {
@@ -201,7 +201,7 @@ async fn a_raft_disk_that_was_lost_comes_back_as_a_new_member() {
     .await;
 }
 
-/// The damaged part of the log may have contained votes.
+/// The corrupt part of the log may have contained votes.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_raft_log_that_is_damaged_comes_back_as_a_new_member() {
     let mut cluster = TestCluster::started(3).await;
@@ -215,7 +215,7 @@ async fn a_raft_log_that_is_damaged_comes_back_as_a_new_member() {
     let before = node(&cluster, damaged).raft.view.borrow().raft_id;
     cluster.nodes[damaged].kill_replicator().await;
     let log = cluster.home(damaged).join("replicator/raft/log");
-    wait_until("its disk is let go", || {
+    wait_until("the Raft log file is corrupted", || {
         let files = std::fs::read_dir(&log).unwrap().flatten();
         let mut logs = files.filter(|file| file.path().extension().is_some_and(|it| it == "log"));
         let Some(file) = logs.next() else {
@@ -307,7 +307,7 @@ async fn of_two_nodes_with_one_id_a_third_one_refuses_the_second() {
     .await;
 }
 
-/// Asks a replicator to change the members, and retries while it refuses.
+/// Asks a replicator to change the members, and retries until it accepts.
 async fn change_members(node: &Arc<Node>, request: ChangeMembersRequest) {
     let service = ReplicatorService { node: node.clone() };
     let began = std::time::Instant::now();

@@ -54,7 +54,7 @@ fn config((certificate, key): &(String, String), ca: &str) -> Config {
     config
 }
 
-/// Fails if `node` does not trust the certificate of `serving`.
+/// Fails if `client_config` does not trust the certificate of `server_config`.
 async fn believes(node: &Config, serving: &Config) -> Result<(), String> {
     let server = load(serving).unwrap().get().server.unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

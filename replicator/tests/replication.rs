@@ -57,7 +57,7 @@ async fn what_a_dead_peer_misses_is_kept_and_brought_after_a_restart() {
     let model = cluster.nodes[0].model.clone();
     model.write(300, 1000);
     arrives(&cluster, 0, 1).await;
-    // Entries for the third node go to the hint log, although it was never heard.
+    // Entries for the third node go to the hint log, although it never sent a heartbeat.
     acknowledged(&cluster, 0).await;
     let own = model.own();
     model.truncate(300);
@@ -126,7 +126,7 @@ async fn a_peer_that_was_wiped_gets_what_the_log_still_has() {
     acknowledged(&cluster, 0).await;
     model.truncate(40);
     cluster.nodes[1].model.wipe();
-    // Nothing new is written: the Hello of the peer is enough.
+    // Nothing new is written: the heartbeat of the peer is enough.
     let rest: Vec<u64> = (41..=100).collect();
     wait_until("the rest comes again", || cluster.stored(0, 1) == rest).await;
     assert_eq!(cluster.nodes[1].model.gaps(model.log_id()), [(0, 40)]);

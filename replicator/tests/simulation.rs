@@ -29,7 +29,7 @@ const HEAL: Duration = Duration::from_secs(90);
 const LOOK_EACH: Duration = Duration::from_millis(100);
 
 /// The prefix of the line with the summary of a run.
-const TOLD: &str = "lived: ";
+const TOLD: &str = "summary: ";
 
 /// The next fault, and the delay before it.
 fn next_fault(dice: &Dice) -> (Duration, Fault) {
@@ -93,7 +93,7 @@ fn live(seed: u64, lie: Lie) -> String {
 /// each time. Returns the summary, or the whole output if the run failed.
 fn lived(seed: u64, lie: Lie) -> Result<String, String> {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["one_life", "--exact", "--ignored", "--nocapture"]);
+    command.args(["single_run", "--exact", "--ignored", "--nocapture"]);
     command.env("SIM_SEED", seed.to_string());
     let ended = command.env("SIM_LIE", format!("{lie:?}")).output().unwrap();
     let printed = [ended.stdout, ended.stderr].concat();
@@ -130,7 +130,7 @@ fn number(name: &str) -> Option<u64> {
 
 /// The test that [`lived`] starts.
 #[test]
-#[ignore = "it is one life of those that other tests look at"]
+#[ignore = "run as a subprocess by the other tests"]
 fn one_life() {
     let seed = number("SIM_SEED").unwrap_or(0);
     let lie = std::env::var("SIM_LIE").unwrap_or_default();
@@ -178,7 +178,7 @@ fn a_seed_is_the_same_life_again() {
 fn what_is_built_wrongly_is_noticed() {
     for lie in Lie::ALL.into_iter().filter(|lie| *lie != Lie::None) {
         let broken = (0..30).find(|seed| lived(*seed, lie).is_err());
-        let seed = broken.unwrap_or_else(|| panic!("{lie:?} is not noticed"));
+        let seed = broken.unwrap_or_else(|| panic!("{lie:?} is not detected"));
         let well = lived(seed, Lie::None);
         assert!(
             well.is_ok(),

@@ -1,5 +1,5 @@
 //! Checks files in RocksDB's log format, which its write-ahead log and its MANIFEST use. RocksDB's own reader skips
-//! damaged records silently, and one flipped bit can make it read the same record for ever.
+//! corrupt records silently, and one flipped bit can make it read the same record forever.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -11,7 +11,7 @@ use rocksdb::{ErrorKind, InfoLogger, LogLevel};
 const BLOCK_BYTES: usize = 32_768;
 /// The length of a record's header: checksum, length and type.
 const HEAD_BYTES: usize = 7;
-/// The offset of the type, from which on the checksum covers the record.
+/// The offset of the type byte. The checksum covers the record from here on.
 const TYPE: usize = 6;
 /// Types of records in recycled files. HyperbyteDB has no such files.
 const REUSED: [u8; 6] = [5, 6, 7, 8, 11, 131];
@@ -21,20 +21,20 @@ const FULL: u8 = 1;
 const WRITTEN: std::ops::RangeInclusive<u8> = FULL..=4;
 /// Added to each stored checksum, as RocksDB does for checksums that are stored with their data.
 const MASK: u32 = 0xA282_EAD8;
-/// The ending of a copy's name.
+/// The file name suffix of the copy of a corrupt file.
 pub const DAMAGED: &str = ".damaged";
 
-/// The damage of a file.
+/// The corruption found in a file.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Damage {
-    /// A damaged record is followed by intact ones. Damage at the end may come from a write that a crash interrupted.
+    /// A corrupt record is followed by intact ones. Corruption at the end may be a write that a crash interrupted.
     pub is_within: bool,
     /// Offsets of records with a type of recycled files in a file that is not recycled. RocksDB 11 checks the type
     /// before the checksum, and reads such a record again and again.
     pub endless: Vec<u64>,
 }
 
-/// Checks a file for damage.
+/// Checks a file for corruption.
 ///
 /// # Errors
 /// When the file cannot be read.
@@ -73,7 +73,7 @@ pub fn damage_of(path: &Path) -> io::Result<Damage> {
     }
 }
 
-/// The length of an intact record with its header; `None` if the record is damaged.
+/// The length of an intact record with its header; `None` if the record is corrupt.
 fn length_of(bytes: &[u8]) -> Option<usize> {
     let head = bytes.get(..HEAD_BYTES)?;
     let length = HEAD_BYTES + usize::from(u16::from_le_bytes([head[4], head[5]]));
@@ -82,7 +82,7 @@ fn length_of(bytes: &[u8]) -> Option<usize> {
     head.starts_with(&sum.to_le_bytes()).then_some(length)
 }
 
-/// The damaged log files of a directory.
+/// The corrupt log files of a directory.
 ///
 /// # Errors
 /// When a file cannot be read.
@@ -104,7 +104,7 @@ pub fn damaged_in(directory: &Path) -> io::Result<Vec<(PathBuf, Damage)>> {
     Ok(found)
 }
 
-/// Copies a damaged file, then changes the records that RocksDB would read for ever, so that it skips them.
+/// Copies a corrupt file, then changes the records that RocksDB would read forever, so that it skips them.
 ///
 /// # Errors
 /// When the copy or the file cannot be written.
@@ -121,7 +121,7 @@ pub fn keep_and_mend(path: &Path, damage: &Damage) -> io::Result<()> {
     file.sync_all()
 }
 
-/// Returns true if RocksDB refuses a database because its files are damaged.
+/// Returns true if RocksDB rejects a database because its files are corrupt.
 #[must_use]
 pub fn reports_damage(error: &rocksdb::Error) -> bool {
     // An I/O error with this text concerns a file that the database's own list names.
@@ -178,8 +178,8 @@ mod tests {
         for cut in [0, 3, 50, 107, 120, 5000] {
             assert_eq!(look(&whole[..cut]), Damage::default(), "{cut}");
         }
-        // Damages the content, the checksum and the length. After a wrong length, the next record does not begin where
-        // it seems to.
+        // Corrupts the content, the checksum and the length. After a wrong length, the next record does not begin
+        // where it seems to.
         for at in [50, 1, 4, 5] {
             let mut flipped = whole.clone();
             flipped[at] ^= 1;
@@ -196,7 +196,7 @@ mod tests {
         assert_eq!(look(&reused).endless, [17]);
         assert!(
             look(&record(5, 10)).endless.is_empty(),
-            "a reused file begins so"
+            "a recycled file starts with such a record"
         );
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("000001.log");

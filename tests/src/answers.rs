@@ -2,7 +2,7 @@
 
 use serde_json::{Number, Value};
 
-/// Returns true if two documents are equal, with `numbers` to compare numbers.
+/// Returns true if two documents are equal, comparing numbers with the given function.
 pub fn same(one: &Value, other: &Value, numbers: fn(&Number, &Number) -> bool) -> bool {
     match (one, other) {
         (Value::Array(a), Value::Array(b)) => {

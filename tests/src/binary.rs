@@ -20,7 +20,7 @@ fn named(name: &str, variable: &str) -> PathBuf {
         let given = PathBuf::from(given);
         assert!(
             given.is_file(),
-            "{variable} names {}, which is no file",
+            "{variable} names {}, which is not a file",
             given.display()
         );
         return given;

@@ -222,7 +222,7 @@ impl Cluster {
         assert!(shown.status.success(), "{told}");
     }
 
-    /// Waits until all running nodes return the same response to a query, and `wanted` accepts it.
+    /// Waits until all running nodes return the same response to a query, and the predicate accepts it.
     pub fn wait_alike(&self, database: &str, query: &str, wanted: impl Fn(&Value) -> bool) {
         let mut last = Vec::new();
         let alike = wait::within(HEAL, || {
@@ -251,12 +251,15 @@ impl Member {
     }
 
     pub fn start_database(&mut self) {
-        assert!(self.database.is_none(), "it runs already");
+        assert!(self.database.is_none(), "the database is already running");
         self.database = Some(self.sandbox.start());
     }
 
     pub fn start_replicator(&mut self) {
-        assert!(self.replicator.is_none(), "it runs already");
+        assert!(
+            self.replicator.is_none(),
+            "the replicator is already running"
+        );
         let config = self.sandbox.write_config();
         let log = OpenOptions::new()
             .create(true)

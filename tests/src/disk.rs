@@ -15,7 +15,7 @@ pub struct SmallDisk {
 }
 
 impl SmallDisk {
-    /// Mounts a file system of `mib` MiB at `place`.
+    /// Mounts a file system of `mib` MiB at the given path.
     ///
     /// # Errors
     /// When it cannot be mounted, which needs root and is forbidden in some containers.

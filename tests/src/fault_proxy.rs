@@ -8,7 +8,7 @@ use std::sync::{Condvar, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// The size of the pieces in which bytes are forwarded.
+/// The size of the chunks in which bytes are forwarded.
 const PIECE: usize = 16 << 10;
 
 /// The faults in one direction.
@@ -16,7 +16,7 @@ const PIECE: usize = 16 << 10;
 pub struct Way {
     /// Holds all bytes back until this is reset.
     pub holds: bool,
-    /// Delays each piece.
+    /// Delays each chunk.
     pub delay: Duration,
     /// Limits the rate in bytes per second; 0 for no limit.
     pub bytes_per_second: u64,
@@ -147,7 +147,7 @@ fn carry(faults: &Faults, generation: u64, way: usize, from: &TcpStream, to: &Tc
     loop {
         let limit = match lock(&faults.ways)[way].bytes_per_second {
             0 => PIECE,
-            // Ten pieces per second.
+            // Ten chunks per second.
             rate => (rate / 10).clamp(1, PIECE as u64) as usize,
         };
         let Ok(count @ 1..) = from.read(&mut piece[..limit]) else {

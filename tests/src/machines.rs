@@ -47,7 +47,7 @@ impl Machines {
         });
         if booted != Some(true) {
             kill_and_reap(&mut running);
-            panic!("the machines do not come up");
+            panic!("the machines did not boot");
         }
         Self {
             directory,
@@ -140,7 +140,7 @@ impl Drop for Machines {
         kill_and_reap(&mut self.running);
         let cleaned = script("clean", self.directory.path()).status();
         if !cleaned.is_ok_and(|status| status.success()) {
-            eprintln!("something is left of {}", self.directory.path().display());
+            eprintln!("could not clean up {}", self.directory.path().display());
         }
     }
 }

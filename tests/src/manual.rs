@@ -97,7 +97,7 @@ pub fn assert_told(told: &str, wanted: &str) {
     for line in wanted.lines() {
         assert!(
             lines.any(|told| is_line(told, line)),
-            "the manual promises {line:?}, and this came:\n{told}"
+            "the manual promises {line:?}, but the output was:\n{told}"
         );
     }
 }
@@ -126,7 +126,7 @@ impl Bare {
         }
         let alone = bare.command("true").output();
         if !alone.is_ok_and(|ended| ended.status.success()) {
-            tools::skip(test, "no namespaces can be made here");
+            tools::skip(test, "namespaces cannot be created on this machine");
             return None;
         }
         bare.add("hyperbytedb", &binary::hyperbytedb());

@@ -43,7 +43,7 @@ impl Network {
     pub fn new(test: &str, hosts: usize) -> Option<Self> {
         let user = Command::new("id").arg("-u").output();
         if user.is_ok_and(|told| told.stdout != b"0\n") {
-            tools::skip(test, "only root makes network namespaces");
+            tools::skip(test, "creating network namespaces needs root");
             return None;
         }
         if let Err(reason) = run("nft", &["--version"]).and_then(|()| run("ip", &["-V"])) {

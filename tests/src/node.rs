@@ -147,13 +147,13 @@ impl Sandbox {
         let mut child = self.spawn();
         let url = wait::within(START_LIMIT, || {
             if let Some(status) = child.try_wait().expect("the state of the node") {
-                panic!("the node ended at its start ({status}):\n{}", self.log());
+                panic!("the node exited during startup ({status}):\n{}", self.log());
             }
             listening_url(&self.log_path(), offset)
         });
         let Some(url) = url else {
             kill_and_reap(&mut child);
-            panic!("the node said nothing about listening:\n{}", self.log());
+            panic!("the node did not log its listen address:\n{}", self.log());
         };
         let node = Node {
             child,
@@ -164,7 +164,7 @@ impl Sandbox {
             return node;
         }
         let ready = wait::within(START_LIMIT, || {
-            // `/health` would fail if files are damaged.
+            // `/health` would fail if files are corrupt.
             let ready = node.client.send("GET", "/ready", &[], ());
             ready.ok().filter(|reply| reply.status == 200)
         });
@@ -203,7 +203,7 @@ impl Sandbox {
         });
         let Some(status) = status else {
             kill_and_reap(&mut child);
-            panic!("the node did not end:\n{}", self.log());
+            panic!("the node did not exit:\n{}", self.log());
         };
         Ended {
             status,

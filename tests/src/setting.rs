@@ -5,7 +5,7 @@
 pub fn given(variable: &str) -> Option<u64> {
     let text = std::env::var(variable).ok()?;
     let number = text.parse();
-    Some(number.unwrap_or_else(|_| panic!("{variable}={text} is no number")))
+    Some(number.unwrap_or_else(|_| panic!("{variable}={text} is not a number")))
 }
 
 /// The number in an environment variable, or the default.

@@ -119,7 +119,7 @@ impl Backups {
                             Ok(_) if send(chunk.into()) => {}
                             Ok(_) => return,
                             Err(error) => {
-                                tracing::error!(%error, "cannot read a file of a backup");
+                                tracing::error!(%error, "cannot read a backup file");
                                 return;
                             }
                         }
@@ -179,11 +179,11 @@ impl Backups {
 pub fn export(engine: &Arc<Engine>, request: &Received) -> Result<Answer, HttpError> {
     let asked = asked(&request.parameters)?;
     let format = request.parameters.get("format").unwrap_or("lines");
-    // A copy asks for the days of a dropped policy, and is told that they have no points.
+    // An incremental export may request the days of a dropped policy; it gets a response without points.
     let policy = asked.policy.as_deref().filter(|_| format != "parquet");
     check_exists(engine, &asked.database, policy)?;
     if asked.time.0 > asked.time.1 {
-        return Err(HttpError::Parameter("start: is after end".to_string()));
+        return Err(HttpError::Parameter("start is after end".to_string()));
     }
     match format {
         "lines" if is_measurement_unknown(engine, &asked) => {
@@ -204,7 +204,7 @@ pub fn export(engine: &Arc<Engine>, request: &Received) -> Result<Answer, HttpEr
         }
         "parquet" => return export_parquet(engine.clone(), asked, &request.parameters),
         other => {
-            let message = format!("format: {other:?} is none of lines, days, expiry, parquet");
+            let message = format!("invalid format {other:?}: use lines, days, expiry or parquet");
             return Err(HttpError::Parameter(message));
         }
     }
@@ -218,7 +218,7 @@ pub fn export(engine: &Arc<Engine>, request: &Received) -> Result<Answer, HttpEr
     }))
 }
 
-/// Returns sums of the selected values: of each measurement, or of each field of each series with `by=field`.
+/// Returns digests of the selected values: per measurement, or per field of each series with `by=field`.
 ///
 /// # Errors
 /// When the database does not exist, or a parameter is invalid.
@@ -229,7 +229,7 @@ pub fn digest(engine: &Arc<Engine>, request: &Received) -> Result<Answer, HttpEr
         "measurement" => Each::Measurement,
         "field" => Each::Field,
         other => {
-            let message = format!("by: {other:?} is neither measurement nor field");
+            let message = format!("invalid value {other:?} for by: use measurement or field");
             return Err(HttpError::Parameter(message));
         }
     };
@@ -251,14 +251,14 @@ fn export_parquet(
     parameters: &Parameters,
 ) -> Result<Answer, HttpError> {
     let (Some(policy), Some(measurement)) = (asked.policy, asked.measurement) else {
-        let message = "rp, measurement: Parquet files have the points of one measurement";
+        let message = "format=parquet requires the parameters rp and measurement";
         return Err(HttpError::Parameter(message.to_string()));
     };
     let unit = match parameters.get("timestamps").unwrap_or("us") {
         "us" => TimeUnit::Microsecond,
         "ns" => TimeUnit::Nanosecond,
         other => {
-            let message = format!("timestamps: {other:?} is neither us nor ns");
+            let message = format!("invalid value {other:?} for timestamps: use us or ns");
             return Err(HttpError::Parameter(message));
         }
     };
@@ -291,7 +291,9 @@ pub(super) fn asked(parameters: &Parameters) -> Result<Asked, HttpError> {
         Some(text) => DateTime::parse_from_rfc3339(&text)
             .ok()
             .and_then(|time| time.timestamp_nanos_opt())
-            .ok_or_else(|| HttpError::Parameter(format!("{name}: {text:?} is no RFC 3339 time"))),
+            .ok_or_else(|| {
+                HttpError::Parameter(format!("{name}: {text:?} is not an RFC 3339 time"))
+            }),
     };
     Ok(Asked {
         database: text("db").unwrap_or_default(),

@@ -90,7 +90,7 @@ pub async fn handle_all(
         )));
     }
     let options = wanted.options()?;
-    // A refusal quotes the statement, which must not reveal a database that the user may not see.
+    // A rejection quotes the statement, which must not reveal a database that the user may not see.
     let exists = request.identity.sees(&database)
         && engine.with_schema(|schema| schema.database(&database).is_ok());
     let statement = if exists {
@@ -164,7 +164,7 @@ fn check_rights(identity: &Identity, statement: &Statement) -> Result<(), HttpEr
     Ok(authorize(identity, &query, "")?)
 }
 
-/// Executes a statement whose rights are checked.
+/// Executes a statement whose privileges were already checked.
 async fn execute(service: &QueryService, statement: Statement) -> Result<(), HttpError> {
     let done = service.blocking(move |service| service.run_alone(&statement));
     done.await.map_err(|error| match error {

@@ -1,4 +1,4 @@
-//! `/api/v1/cardinality`: what makes series, and how many.
+//! `/api/v1/cardinality`: series counts, and the tags that contribute most to them.
 
 use hyper::StatusCode;
 use node::cardinality::{Asked, cardinality};
@@ -26,7 +26,7 @@ pub fn count(engine: &Engine, parameters: &Parameters) -> Result<Answer, HttpErr
             .ok()
             .filter(|top| *top <= TOP_MAX)
             .ok_or_else(|| {
-                HttpError::Parameter(format!("top: {text:?} is no number up to {TOP_MAX}"))
+                HttpError::Parameter(format!("top: {text:?} is not a number from 0 to {TOP_MAX}"))
             })?,
     };
     let asked = Asked {

@@ -30,7 +30,7 @@ pub enum Operation {
 /// Executes an operation.
 ///
 /// # Errors
-/// When there is no cluster (404), the body is invalid, or the cluster refuses.
+/// When there is no cluster (404), the body is invalid, or the cluster rejects the request.
 pub async fn handle(
     operation: Operation,
     cluster: Option<&Cluster>,
@@ -83,7 +83,7 @@ async fn metrics(cluster: &Cluster) -> Value {
     let (status, replicator) = match status {
         Ok(status) => (status, "up"),
         Err(error) => {
-            tracing::debug!(%error, "the replicator does not answer");
+            tracing::debug!(%error, "replicator is unreachable");
             (StatusResponse::default(), "down")
         }
     };
@@ -257,14 +257,14 @@ async fn leader(cluster: &Cluster) -> Result<Value, FeedError> {
 /// Parses a body as JSON.
 async fn body_of(request: &mut Received) -> Result<Value, HttpError> {
     let body = request.plain_body().await?;
-    serde_json::from_slice(&body).map_err(|error| HttpError::Body(format!("no JSON: {error}")))
+    serde_json::from_slice(&body).map_err(|error| HttpError::Body(format!("invalid JSON: {error}")))
 }
 
 fn node_id(body: &Value) -> Result<u32, HttpError> {
     let given = body["node_id"]
         .as_u64()
         .and_then(|id| u32::try_from(id).ok());
-    given.ok_or_else(|| HttpError::Body("node_id: a number is wanted".to_string()))
+    given.ok_or_else(|| HttpError::Body("node_id: expected a number".to_string()))
 }
 
 async fn change_members(
@@ -282,7 +282,7 @@ async fn add_node(cluster: &Cluster, request: &mut Received) -> Result<Value, Ht
     let node_id = node_id(&body)?;
     let addr = body["addr"].as_str().unwrap_or_default().to_string();
     if addr.is_empty() {
-        return Err(HttpError::Body("addr: host:port is wanted".to_string()));
+        return Err(HttpError::Body("addr: expected host:port".to_string()));
     }
     let member = ListedMember {
         node_id,

@@ -42,7 +42,7 @@ struct Wanted {
     /// RFC 3339: only measurements with files that have earlier points.
     to: Option<String>,
     wait_secs: u64,
-    /// `ok` confirms that the clock is right after the server distrusted it. No files are compacted then.
+    /// `ok` confirms a wall clock that the server considers suspect. No files are compacted then.
     clock: Option<String>,
 }
 
@@ -75,7 +75,8 @@ impl Compactions {
     /// in the background.
     ///
     /// # Errors
-    /// When the body is invalid, the database or policy does not exist, too many requests are waiting, or the compaction fails.
+    /// When the body is invalid, the database or policy does not exist, too many requests are waiting, or the
+    /// compaction fails.
     pub async fn handle(
         &self,
         engine: &Arc<Engine>,
@@ -85,7 +86,7 @@ impl Compactions {
         let wanted = Wanted::parse(&body)?;
         if let Some(clock) = &wanted.clock {
             if clock != "ok" {
-                return Err(HttpError::Body("clock: \"ok\" is wanted".to_string()));
+                return Err(HttpError::Body("clock: expected \"ok\"".to_string()));
             }
             engine.confirm_clock();
             return Ok(usage(engine));
@@ -159,7 +160,7 @@ impl Compactions {
 }
 
 fn failed() -> StorageError {
-    StorageError::Stopped("merging files has failed".into())
+    StorageError::Stopped("compaction failed".into())
 }
 
 impl Wanted {
@@ -194,7 +195,9 @@ impl Wanted {
             Some(text) => DateTime::parse_from_rfc3339(text)
                 .ok()
                 .and_then(|time| time.timestamp_nanos_opt())
-                .ok_or_else(|| HttpError::Body(format!("{name}: {text:?} is no RFC 3339 time"))),
+                .ok_or_else(|| {
+                    HttpError::Body(format!("{name}: {text:?} is not an RFC 3339 time"))
+                }),
         };
         let from = time("from", &self.from, i64::MIN)?;
         let to = time("to", &self.to, i64::MAX)?;
@@ -256,7 +259,7 @@ mod tests {
         assert!(Wanted::parse(wanted).unwrap().filter().is_ok());
         let text = |body: &[u8]| match Wanted::parse(body).and_then(|wanted| wanted.filter()) {
             Err(error) => error.to_string(),
-            Ok(_) => panic!("taken"),
+            Ok(_) => panic!("invalid body was accepted"),
         };
         assert!(text(br#"{"database":"a"}"#).contains("database"));
         assert!(text(br#"{"to":"yesterday"}"#).contains("to: \"yesterday\""));

@@ -1,5 +1,5 @@
-//! Compresses response bodies that are complete: in one step, so that a response keeps its length and needs no stream.
-//! The compression layer does so for all others.
+//! Compresses complete response bodies in one step, so that the response has a known length and needs no stream.
+//! The compression layer handles all other bodies.
 
 use std::ops::RangeInclusive;
 
@@ -9,14 +9,14 @@ use libdeflater::{CompressionLvl, Compressor};
 
 use super::{Answer, AnswerBody};
 
-/// The sizes of bodies that are compressed at once. Larger ones would keep a thread from its other requests.
+/// The sizes of bodies that are compressed at once. Larger ones would block the thread for too long.
 const BYTES: RangeInclusive<usize> = COMPRESSED_BYTES_MIN as usize..=256 << 10;
 
-/// The level of compression for streams. Higher ones take up to three times as long and save a tenth of the bytes; the lowest one
-/// leaves up to twice as many.
+/// The compression level for streams. Higher levels take up to three times as long and save a tenth of the bytes; the
+/// lowest level produces up to twice as many.
 pub const COMPRESSION_LEVEL: u8 = 2;
 
-/// The size from which on bodies are compressed. Smaller ones are three packets at most, which take less time to
+/// The minimum size of a compressed body. Smaller ones are three packets at most, which take less time to
 /// send than to compress.
 pub const COMPRESSED_BYTES_MIN: u16 = 4_096;
 
@@ -78,7 +78,7 @@ mod tests {
         let answer = compress(answer, &request);
         answer.headers().get(CONTENT_ENCODING)?;
         let AnswerBody::Whole(Some(packed)) = answer.into_body() else {
-            panic!("the body is whole");
+            panic!("expected a complete body");
         };
         let mut plain = Vec::new();
         GzDecoder::new(packed.as_ref())

@@ -1,4 +1,4 @@
-//! `/console/`: a page to look at the data. It holds no data itself, and asks for credentials where they are needed.
+//! `/console/`: the web console. The page contains no data, and prompts for credentials when they are required.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::Write;
@@ -21,7 +21,7 @@ use super::error::HttpError;
 /// The bundled page, or one that says why it is missing.
 const PAGE: &str = include_str!(concat!(env!("OUT_DIR"), "/console-page"));
 
-/// The page names the scripts and styles that it may use; a header alone can keep it out of other pages.
+/// The page itself declares its allowed scripts and styles, but only a header can prevent framing by other pages.
 const POLICY: HeaderValue =
     HeaderValue::from_static("frame-ancestors 'none'; base-uri 'none'; form-action 'none'");
 
@@ -76,10 +76,10 @@ pub fn page(request: &HeaderMap, is_enabled: bool) -> Result<Answer, HttpError> 
     Ok(answer)
 }
 
-/// Sends a browser that asks for `/` or `/console` to the page. All others get 404, as from InfluxDB.
+/// Redirects browsers from `/` and `/console` to the page. Other clients get 404, as in InfluxDB.
 ///
 /// # Errors
-/// When the page is turned off, or the client is no browser.
+/// When the page is turned off, or the client is not a browser.
 pub fn redirect(request: &HeaderMap, is_enabled: bool) -> Result<Answer, HttpError> {
     let accepted = request.get(ACCEPT).and_then(|value| value.to_str().ok());
     if !is_enabled || !accepted.is_some_and(|accepted| accepted.contains("text/html")) {

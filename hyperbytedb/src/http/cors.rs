@@ -5,8 +5,8 @@ use hyper::header::{
     ACCESS_CONTROL_EXPOSE_HEADERS, HeaderMap, HeaderValue,
 };
 
-/// Allows the origin of a request that has passed the check of origins. The console's own header must never be among
-/// the allowed ones, because that check takes it as proof of the same origin.
+/// Allows the origin of a request that has passed the origin check. The console's header must never be listed as
+/// allowed, because that check treats it as proof of a same-origin request.
 pub fn allow(origin: HeaderValue, headers: &mut HeaderMap) {
     const METHODS: &str = "DELETE, GET, OPTIONS, POST, PUT";
     const HEADERS: &str = "Accept, Accept-Encoding, Authorization, Content-Length, Content-Type, X-CSRF-Token, X-HTTP-Method-Override";

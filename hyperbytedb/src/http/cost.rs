@@ -1,4 +1,4 @@
-//! Tells clients what a query cost: Grafana shows headers with a certain prefix in its inspector, and browsers show
+//! Reports query cost to clients: Grafana shows headers with a certain prefix in its inspector, and browsers show
 //! `Server-Timing`.
 
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue, USER_AGENT};
 use query::scan_cost::ScanFigures;
 
-/// The header of other clients that want to know.
+/// The header with which other clients request the cost.
 const WANTED: &str = "x-hyperbytedb-cost";
 const SERVER_TIMING: HeaderName = HeaderName::from_static("server-timing");
 
@@ -18,7 +18,7 @@ pub fn is_wanted(request: &HeaderMap) -> bool {
         || request.get(WANTED).is_some_and(|value| value == "true")
 }
 
-/// Adds the figures. Rows, bytes and time are known only if the answer is complete before its head is sent.
+/// Adds the cost headers. Rows, bytes and time are known only if the response is complete before its head is sent.
 pub fn tell(headers: &mut HeaderMap, figures: &ScanFigures, took: Option<Duration>) {
     let mut add = |name: &'static str, value: String| {
         if let Ok(value) = HeaderValue::try_from(value) {

@@ -123,10 +123,10 @@ fn statement_of(what: &What, policy: Option<&str>) -> Result<DeleteSeries, HttpE
         let parsed = parse_query(&format!("DELETE WHERE {}", what.predicate))
             .map_err(|error| unreadable(&error))?;
         let [Statement::Delete(delete)] = parsed.statements.as_slice() else {
-            return Err(unreadable(&"it is more than a condition"));
+            return Err(unreadable(&"unexpected text after the condition"));
         };
         let condition = delete.condition.clone();
-        let condition = condition.ok_or_else(|| unreadable(&"it is no condition"))?;
+        let condition = condition.ok_or_else(|| unreadable(&"expected a condition"))?;
         conjunction(condition, what, &mut measurement, &mut conditions)?;
     }
     let name = match measurement {
@@ -177,7 +177,7 @@ fn conjunction(
                 (Expr::VarRef { name, .. }, Expr::String(value)) if name == MEASUREMENT => {
                     if measurement.as_ref().is_some_and(|other| other != value) {
                         return Err(HttpError::Delete(
-                            "a predicate can name one measurement only".to_string(),
+                            "a predicate can name only one measurement".to_string(),
                         ));
                     }
                     *measurement = Some(value.clone());

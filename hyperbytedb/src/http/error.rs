@@ -46,7 +46,7 @@ pub enum HttpError {
     /// The target of a `POST /api/v2/delete` does not exist.
     #[error("delete - {0}")]
     DeleteTarget(String),
-    /// The body of a `POST /api/v2/delete` is refused.
+    /// The body of a `POST /api/v2/delete` is invalid.
     #[error("delete - {0}")]
     Delete(String),
     /// Clients match the beginning of InfluxDB's message.
@@ -61,14 +61,14 @@ pub enum HttpError {
     #[error("{0}")]
     MediaType(&'static str),
     /// An unsupported content encoding.
-    #[error("Content-Encoding {0:?} is not read here; send gzip, or the body as it is")]
+    #[error("Content-Encoding {0:?} is not supported; send the body gzipped or uncompressed")]
     ContentEncoding(String),
-    #[error("{0} backups are taken already; try again later")]
+    #[error("{0} backups are already in progress; try again later")]
     BackupsRun(usize),
-    #[error("{0} requests to merge files wait already; try again later")]
+    #[error("{0} compaction requests are already pending; try again later")]
     CompactionsWait(usize),
     /// The query's thread ended without a response.
-    #[error("the query failed inside the server; its log tells where")]
+    #[error("internal server error; see the server log for details")]
     Broken,
     /// The credentials are missing or wrong.
     #[error("{0}")]
@@ -87,7 +87,7 @@ pub enum HttpError {
     /// A replication header from a sender that is not a peer.
     #[error("{0}")]
     Forged(#[from] Forged),
-    /// The server refused the head of the request.
+    /// The server rejected the head of the request.
     #[error("{0}")]
     Head(#[from] HeadError),
     #[error("{0}")]
@@ -120,7 +120,7 @@ impl From<StatementError> for HttpError {
 
 /// The challenge for credentials, as in InfluxDB.
 const REALM: &str = "Basic realm=\"InfluxDB\"";
-/// The number of lines or points that were not stored. The message counts only those refused for one reason.
+/// The number of lines or points that were not stored. The message counts only those rejected for one reason.
 const REFUSED: &str = "x-hyperbytedb-refused";
 /// The number of seconds after which a client may retry.
 const RETRY_SECONDS: &str = "1";
@@ -199,7 +199,7 @@ impl HttpError {
         )
     }
 
-    /// The limit or check that refused the request, for the metric of refusals.
+    /// The limit or check that rejected the request, as a label of the rejection metric.
     fn refusal(&self) -> Option<&'static str> {
         Some(match self {
             HttpError::Auth(AuthError::AdminRequired { .. })

@@ -21,7 +21,7 @@ use super::request::Received;
 pub fn list(engine: &Engine, data_dir: &Path, request: &Received) -> Result<Answer, HttpError> {
     let asked = asked(&request.parameters)?;
     let Some(measurement) = &asked.measurement else {
-        let message = "measurement: which one is wanted".to_string();
+        let message = "missing required parameter \"measurement\"".to_string();
         return Err(HttpError::Parameter(message));
     };
     let policy = asked.policy.as_deref();

@@ -20,7 +20,7 @@ use node::layers::{Gate, HeadError, PeerCertificate, Peers};
 use node::migration::COPY_USER;
 use node::monitor::Statistics;
 
-/// Requires credentials where a route needs them. Also refuses every request that can be refused by its head alone,
+/// Requires credentials where a route needs them. Also rejects every request that can be rejected by its head alone,
 /// before its body is read.
 #[derive(Clone)]
 pub struct HttpGate {

@@ -20,7 +20,7 @@ use super::write;
 /// `POST /api/v1/import?db=…`.
 ///
 /// # Errors
-/// When the user may not write, the database does not exist, or the file is none that can be imported.
+/// When the user may not write, the database does not exist, or the file cannot be imported.
 pub async fn handle(
     service: Authorize<WriteService>,
     request: &mut Received,

@@ -38,18 +38,18 @@ pub fn health(engine: &Engine, panicked: &PanickedWorkers, mirror: &MirrorStatus
 fn ready_message(engine: &Engine, mirror: &MirrorStatus) -> String {
     let mut ready = "ready for queries and writes".to_string();
     if let Some(trouble) = mirror.trouble() {
-        ready = format!("{ready}; files stay on this disk alone: {trouble}");
+        ready = format!("{ready}; files are not being mirrored to S3: {trouble}");
     }
     if let Some(ahead_ms) = engine.wrong_by_ms() {
         ready = format!(
-            "{ready}; the wall clock is {ahead_ms} ms ahead of the cluster's: set it right"
+            "{ready}; the wall clock is {ahead_ms} ms ahead of the cluster time: correct it"
         );
     }
     match engine.doubts_clock() {
         false => ready,
         true => format!(
-            "{ready}; the wall clock is far ahead of what was expected: no expired points are removed \
-             from the disk until it is set right or has stayed so for a day"
+            "{ready}; the wall clock is far ahead of the expected time: expired points are not removed from disk \
+             until the clock is corrected or has been stable for a day"
         ),
     }
 }
@@ -58,8 +58,8 @@ fn ready_message(engine: &Engine, mirror: &MirrorStatus) -> String {
 fn damage(engine: &Engine) -> Option<String> {
     if let Some(copy) = engine.damaged_log() {
         return Some(format!(
-            "the log was damaged, and this node's log of its start says what is lost: {} is a copy of what was \
-             there; remove it when you have seen to it",
+            "the WAL was corrupt; this node's startup log lists what was lost. A copy of the corrupt WAL is in {}: \
+             remove it once you have dealt with the loss",
             copy.display()
         ));
     }
@@ -76,12 +76,12 @@ fn trouble(engine: &Engine, panicked: &PanickedWorkers) -> Option<String> {
     }
     if let [dead, ..] = engine.panicked_workers().as_slice() {
         return Some(format!(
-            "the storage engine's thread {dead} has ended: restart this node, its log says why"
+            "storage engine thread {dead} has stopped: restart this node and see its log for the cause"
         ));
     }
     if let Some(dead) = panicked.first() {
         return Some(format!(
-            "the node's worker {dead} has ended: restart this node, its log says why"
+            "background worker {dead} has stopped: restart this node and see its log for the cause"
         ));
     }
     let error = engine.flush_error()?;

@@ -42,7 +42,10 @@ pub async fn write(
     let samples: usize = series.map(|series| series.samples.len()).sum();
     let (batch, dropped) = batch_of(received.samples);
     if dropped > 0 {
-        tracing::debug!(dropped, "samples without a number or time left out");
+        tracing::debug!(
+            dropped,
+            "skipped samples with an invalid value or timestamp"
+        );
     }
     let destination = Destination::new(target.database, target.policy, OldNames::Forward);
     service
@@ -73,7 +76,7 @@ fn version_of(headers: &HeaderMap) -> Result<Version, HttpError> {
         None | Some("prometheus.WriteRequest") => Ok(Version::One),
         Some("io.prometheus.write.v2.Request") => Ok(Version::Two),
         Some(_) => Err(HttpError::MediaType(
-            "remote write 1.0 and 2.0 are read here: send prometheus.WriteRequest or io.prometheus.write.v2.Request",
+            "only remote write 1.0 and 2.0 are supported: send prometheus.WriteRequest or io.prometheus.write.v2.Request",
         )),
     }
 }
@@ -85,8 +88,8 @@ fn counted(samples: usize, histograms: &[String]) -> Answer {
         [] => no_content(),
         [first, ..] => {
             let text = format!(
-                "samples are stored, native histograms are not, of {} metric(s) such as {first}: have Prometheus scrape \
-                 classic ones, too (always_scrape_classic_histograms)\n",
+                "samples were stored, but native histograms are not supported ({} metric(s), such as {first}): \
+                 configure Prometheus to also scrape classic histograms (always_scrape_classic_histograms)\n",
                 histograms.len()
             );
             respond(StatusCode::BAD_REQUEST, "text/plain; charset=utf-8", text)

@@ -1,11 +1,11 @@
-//! Read-only queries: `read_only=true` refuses a whole request if one of its statements would change something.
+//! Read-only queries: `read_only=true` rejects a whole request if one of its statements would change something.
 
 use influxql::ast::{Query, Statement};
 use query::kind::{Effect, kind_of};
 
 use super::error::HttpError;
 
-/// The refusal of a query's first statement that would change something, if it has one. It names only the kind of the
+/// The error for a query's first statement that would change something, if it has one. It names only the kind of the
 /// statement, whose text may contain a password.
 pub fn refusal(query: &Query) -> Option<HttpError> {
     let mut statements = query.statements.iter().enumerate();

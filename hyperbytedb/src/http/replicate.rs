@@ -32,31 +32,31 @@ fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 fn number(headers: &HeaderMap, name: &str) -> Result<u64, HttpError> {
     text(headers, name)
         .and_then(|text| text.parse().ok())
-        .ok_or_else(|| malformed(format!("the header {name} is missing or no number")))
+        .ok_or_else(|| malformed(format!("the header {name} is missing or not a number")))
 }
 
 /// Stores the entries and responds when they are durable. The status is 204, or 409 if earlier entries are missing.
 /// Both responses contain this node's position in the sender's WAL.
 ///
 /// # Errors
-/// When the sender is not a trusted node, the request is damaged, or nothing can be stored now.
+/// When the sender is not a trusted node, the request is malformed, or nothing can be stored now.
 pub async fn handle(
     cluster: Option<&Cluster>,
     request: &mut Received,
 ) -> Result<Answer, HttpError> {
     let cluster = cluster.ok_or_else(|| {
-        let message = "this node is in no cluster (cluster.enabled is off)";
+        let message = "this node is not part of a cluster (cluster.enabled is off)";
         HttpError::Cluster(ClusterError::new(ErrorCode::WrongTarget, message))
     })?;
     if !request.replicated {
         return Err(malformed(format!(
-            "entries come from nodes alone: the header {} is missing",
+            "WAL entries are accepted only from cluster nodes: the header {} is missing",
             header::REPLICATED
         )));
     }
     if cluster.engine.applied().index == 0 {
         // Without the schema, writes to databases that this node does not know yet would count as dropped.
-        let message = "this node has no schema of the cluster yet";
+        let message = "this node has not received the cluster schema yet";
         return Err(HttpError::Cluster(ClusterError::new(
             ErrorCode::NotReady,
             message,
@@ -91,8 +91,8 @@ pub async fn handle(
     Ok(answer(cluster, outcome))
 }
 
-/// Refuses entries from a node with this node's id or from another cluster, because the nodes would overwrite each
-/// other's data. A node that belongs to no cluster yet is refused, too, since it may never join this one.
+/// Rejects entries from a node with this node's id or from another cluster, because the nodes would overwrite each
+/// other's data. A node that belongs to no cluster yet is rejected, too, since it may never join this one.
 fn check_sender(cluster: &Cluster, headers: &HeaderMap, node: u64) -> Result<(), HttpError> {
     let refuse = |code, message: String| {
         tracing::error!(node, "{message}");
@@ -102,13 +102,13 @@ fn check_sender(cluster: &Cluster, headers: &HeaderMap, node: u64) -> Result<(),
         return refuse(
             ErrorCode::SameNodeId,
             format!(
-                "another node replicates under this node's id {node}: give each node an id of \
-                 its own (cluster.node_id), and copy no data directory from one to the other"
+                "another node is replicating with this node's id {node}: give each node a unique \
+                 cluster.node_id, and do not copy data directories between nodes"
             ),
         );
     }
     if !(1..=u64::from(proto::ids::NODE_ID_MAX)).contains(&node) {
-        return Err(malformed(format!("{node} is no id of a node")));
+        return Err(malformed(format!("{node} is not a valid node id")));
     }
     let applied = cluster.engine.applied();
     let own = applied.cluster_id.as_deref().unwrap_or_default();
@@ -121,7 +121,7 @@ fn check_sender(cluster: &Cluster, headers: &HeaderMap, node: u64) -> Result<(),
     if !own.is_empty() && !theirs.is_empty() && own != theirs {
         return refuse(
             ErrorCode::OtherCluster,
-            format!("node {node} is of the cluster {theirs}, this one is of {own}"),
+            format!("node {node} belongs to cluster {theirs}, but this node belongs to {own}"),
         );
     }
     Ok(())
@@ -153,7 +153,7 @@ fn answer(cluster: &Cluster, outcome: Replicated) -> Answer {
         }
         Replicated::Behind { watermark } => {
             let body = serde_json::json!({
-                "error": "entries before these are missing here", "watermark": watermark,
+                "error": "earlier entries are missing on this node", "watermark": watermark,
             });
             (watermark, json(StatusCode::CONFLICT, &body))
         }

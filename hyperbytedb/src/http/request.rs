@@ -112,7 +112,7 @@ impl Received {
     }
 }
 
-/// Returns true if a body is gzip. Other encodings are refused, because the body would be misread.
+/// Returns true if a body is gzip. Other encodings are rejected, because the body would be misread.
 fn is_gzip(headers: &HeaderMap) -> Result<bool, HttpError> {
     let mut is_gzip = false;
     for value in headers.get_all(CONTENT_ENCODING) {

@@ -18,7 +18,7 @@ pub struct Route {
     /// The class that decides which limits apply.
     pub class: Class,
     pub access: Access,
-    /// True if the route returns points. A node that is still syncing refuses such requests. For `/query`, this depends
+    /// True if the route returns points. A node that is still syncing rejects such requests. For `/query`, this depends
     /// on the statement.
     pub returns_points: bool,
     /// InfluxDB's counter for requests to this route.
@@ -91,11 +91,11 @@ impl Access {
 
     fn described(self) -> &'static str {
         match self {
-            Access::Anybody => "anybody",
+            Access::Anybody => "anyone",
             Access::Users => "users",
             Access::Admins => "admins",
-            Access::Metrics => "anybody; users with `metrics.require_auth`",
-            Access::Statements => "admins; anybody without `statement_summary.require_auth`",
+            Access::Metrics => "anyone; users with `metrics.require_auth`",
+            Access::Statements => "admins; anyone without `statement_summary.require_auth`",
         }
     }
 }
@@ -191,15 +191,25 @@ pub fn class_of(path: &str, headers: &HeaderMap) -> Class {
 pub const ROUTES: &[Route] = &[
     Route {
         counter: Some(|statistics| &statistics.query_requests),
-        about: "Runs InfluxQL. `q` has the statements, `db` and `rp` the database and retention policy of names without \
-one, `epoch` (`ns`, `u`, `ms`, `s`, `m`, `h`) the unit of times, which are RFC 3339 without it (CSV: nanoseconds; `time_format=rfc3339` makes them text there, too), `params` a JSON object for \
-`$name` in the text. `chunked=true` sends a document for every `chunk_size` rows (10,000), `pretty=true` indents, `async=true` \
-answers 204 at once. Parameters may stand in the URL or in a form. As in InfluxDB, `GET` executes statements that change \
-something, too. `read_only=true` prevents that for both methods: if any statement would make a change (`SELECT … INTO`, also \
-under `EXPLAIN`, `KILL` and `BACKFILL` included), none is executed, and the answer is 403 with an error that begins with \
-`read-only request`. A value other than `true` or `false` gets 400. The header \
-`Accept` chooses JSON (the default), CSV (`application/csv`) or MessagePack (`application/x-msgpack`). The error of a single \
-statement is part of an answer with status 200.",
+        about: "Executes InfluxQL statements. Parameters can be sent in the URL or as a form.\n\n\
+        | Parameter | Meaning |\n\
+        |---|---|\n\
+        | `q` | The statements. |\n\
+        | `db`, `rp` | The database and retention policy for unqualified names. |\n\
+        | `epoch` | The unit of timestamps: `ns`, `u`, `ms`, `s`, `m` or `h`. Default: RFC 3339 text, or nanoseconds \
+        in CSV. |\n\
+        | `time_format=rfc3339` | Returns timestamps as text in every format, including CSV. |\n\
+        | `params` | A JSON object with values for the `$name` placeholders in `q`. |\n\
+        | `chunked=true` | Streams one document for every `chunk_size` rows (default: 10,000). |\n\
+        | `pretty=true` | Indents the JSON. |\n\
+        | `async=true` | Returns 204 immediately. |\n\
+        | `read_only=true` | Rejects statements that make changes; see below. |\n\n\
+        The `Accept` header selects JSON (the default), CSV (`application/csv`) or MessagePack \
+        (`application/x-msgpack`). If a single statement fails, the status is 200 and its error is in the body.\n\n\
+        As in InfluxDB, `GET` also executes statements that make changes. `read_only=true` prevents this for both `GET` \
+        and `POST`: if any statement would make a change, none is executed, and the response is 403 with an error that \
+        begins with `read-only request`. Changes include `SELECT … INTO` (also under `EXPLAIN`), `KILL` and `BACKFILL`. \
+        A value other than `true` or `false` returns 400.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/query" --data-urlencode 'q=CREATE DATABASE home'
 curl --fail --get "$HYPERBYTEDB_URL/query?db=home&epoch=s" --data-urlencode 'q=SHOW MEASUREMENTS'
 curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE home' | grep 'read-only request'"#,
@@ -208,66 +218,74 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
     Route {
         class: Class::Write,
         counter: Some(|statistics| &statistics.write_requests),
-        about: "Writes line protocol to the database `db`. `rp` names a retention policy other than the default one, \
-`precision` (`n`, `u`, `ms`, `s`, `m`, `h`) the unit of times, `consistency` (`any`, `one`, `quorum`, `all`) how many \
-nodes of a cluster must have the points. 204 means that they are on disk. Lines that are refused are named in an answer with \
-status 400, their number in the header `X-Hyperbytedb-Refused`, and the others are written. The body may be compressed (`Content-Encoding: gzip`). With `forward=false`, \
-the old name of a [renamed](alter.md#rename) database (409) or measurement is refused instead of forwarded. Admins who bring the history of another database add the \
-header `X-Hyperbytedb-Import`: then only expired points are refused, and subscriptions get none.",
+        about: "Writes line protocol. The body can be compressed (`Content-Encoding: gzip`).\n\n\
+        | Parameter | Meaning |\n\
+        |---|---|\n\
+        | `db` | The database. |\n\
+        | `rp` | The retention policy. Default: the database's default policy. |\n\
+        | `precision` | The unit of timestamps: `n`, `u`, `ms`, `s`, `m` or `h`. |\n\
+        | `consistency` | How many nodes of a cluster must store the points: `any`, `one`, `quorum` or `all`. |\n\
+        | `forward=false` | Rejects writes to the old name of a [renamed](alter.md#rename) database (409) or \
+        measurement instead of forwarding them. |\n\n\
+        Status 204 means that the points are on disk. If some lines are rejected, the others are still written: the \
+        status is 400, the body identifies the rejected lines, and the `X-Hyperbytedb-Refused` header has their count.\n\n\
+        To import historical data from another database, an admin can add the `X-Hyperbytedb-Import` header. Only \
+        expired points are then rejected, and no points are sent to subscriptions.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/write?db=home&precision=s" --data-binary 'weather,city=Oslo temperature=3.5 1766361600'"#,
         ..Route::new("/write", "POST, OPTIONS", Action::Write)
     },
     Route {
         counter: Some(|statistics| &statistics.ping_requests),
-        about: "Answers 204, or the version with `verbose=true`. The header `X-Influxdb-Version` has the version, too.",
+        about: "Returns 204, or the version if `verbose=true`. The version is also in the `X-Influxdb-Version` header.",
         example: r#"curl --fail --head "$HYPERBYTEDB_URL/ping""#,
         ..Route::probe("/ping", "GET, HEAD", Action::Ping)
     },
     Route {
         counter: Some(|statistics| &statistics.status_requests),
-        about: "Answers 204 as long as the process does.",
+        about: "Returns 204 as long as the process is responsive.",
         ..Route::probe("/status", "GET, HEAD", Action::Status)
     },
     Route {
-        about: "Says whether this node stores what it is sent and has all that it stored: 200 with `pass`, or 503 with \
-`fail` and a `message` that names the cause and what to do.",
+        about: "Reports whether this node can store writes and has lost no data. Returns 200 with `pass`, or 503 with \
+        `fail` and a `message` that gives the cause and the remedy.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/health""#,
         ..Route::probe("/health", "GET, HEAD, OPTIONS", Action::Health)
     },
     Route {
-        about: "Says since when this node is up; 503 while it cannot store.",
+        about: "Returns the start time and uptime of this node, or 503 while it cannot store writes.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/ready""#,
         ..Route::probe("/ready", "GET, HEAD", Action::Ready)
     },
     Route {
         class: Class::Write,
         counter: Some(|statistics| &statistics.write_requests),
-        about: "Writes line protocol as clients of InfluxDB 2.x do. `bucket` is `database` or `database/policy`, \
-`precision` is `ns`, `us`, `ms` or `s`, and `org` has no meaning.",
+        about: "Writes line protocol for InfluxDB 2.x clients. `bucket` is `database` or `database/policy`. `precision` \
+        is `ns`, `us`, `ms` or `s`. `org` is ignored.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/write?bucket=home&precision=s" --data-binary 'weather,city=Rome temperature=17 1766361600'"#,
         ..Route::new("/api/v2/write", "POST, OPTIONS", Action::WriteV2)
     },
     Route {
-        about: "Refuses Flux in words that clients show. Ask in InfluxQL by `/query`.",
+        about: "Flux is not supported: this route returns an error that clients display. Send InfluxQL to `/query`.",
         ..Route::new("/api/v2/query", "POST, OPTIONS", Action::QueryV2)
     },
     Route {
-        about: "Deletes the points of `bucket` from `start` until `stop` (RFC 3339) that fit `predicate`: equalities of \
-tags and `_measurement`, joined by `AND`.",
+        about: "Deletes the points in `bucket` between `start` and `stop` (RFC 3339) that match `predicate`. A predicate \
+        consists of equality conditions on tags and `_measurement`, joined by `AND`.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/delete?bucket=home" --data-binary \
     '{"start": "2025-01-01T00:00:00Z", "stop": "2027-01-01T00:00:00Z", "predicate": "_measurement=\"weather\" AND city=\"Rome\""}'"#,
         ..Route::new("/api/v2/delete", "POST", Action::DeleteV2)
     },
     Route {
-        about: "Lists the retention policies of all databases as buckets; `name` chooses one, `limit` and `after` (the `id` \
-of the last one seen) or `offset` return them in pages. `POST` creates a policy, and its database if there is none.",
+        about: "`GET` lists the retention policies of all databases as buckets. `name` selects a single bucket. To \
+        paginate, use `limit` with either `offset` or `after` (the `id` of the last bucket on the previous page). `POST` \
+        creates a retention policy, and its database if that does not exist.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/buckets?limit=20"
 curl --fail "$HYPERBYTEDB_URL/api/v2/buckets" --data-binary \
     '{"name": "home/year", "retentionRules": [{"everySeconds": 31536000}]}'"#,
         ..Route::new("/api/v2/buckets", "GET, POST", Action::BucketsV2)
     },
     Route {
-        about: "Returns a bucket, changes how long it keeps points (`PATCH`), or drops it with all its points (`DELETE`).",
+        about: "`GET` returns a bucket, `PATCH` changes its retention period, and `DELETE` drops it with all its points.",
         example: r#"curl --fail --request PATCH "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear" --data-binary \
     '{"retentionRules": [{"everySeconds": 63072000}]}'
 curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
@@ -280,26 +298,27 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     Route {
         class: Class::Write,
         counter: Some(|statistics| &statistics.prometheus_writes),
-        about: "Takes Prometheus' remote write, 1.0 and 2.0, into the database `db`: `remote_write: [{url: \
+        about: "Accepts Prometheus remote write 1.0 and 2.0 into the database `db`. Example: `remote_write: [{url: \
 \"http://localhost:8086/api/v1/prom/write?db=prometheus\"}]`.",
         ..Route::new("/api/v1/prom/write", "POST", Action::PrometheusWrite)
     },
     Route {
         returns_points: true,
         counter: Some(|statistics| &statistics.prometheus_reads),
-        about: "Answers Prometheus' remote read from the database `db`: `remote_read: [{url: \
+        about: "Serves Prometheus remote read from the database `db`. Example: `remote_read: [{url: \
 \"http://localhost:8086/api/v1/prom/read?db=prometheus\"}]`.",
         ..Route::new("/api/v1/prom/read", "POST", Action::PrometheusRead)
     },
     Route {
         access: Access::Statements,
-        about: "Lists statements by their shape, with how often they ran, how long they took and how they failed. \
-`sort_by`, `order`, `limit`, `db` and `stmt_type` choose. `DELETE` begins anew.",
+        about: "Lists statistics for each normalized statement: execution count, duration and errors. `db` and \
+        `stmt_type` filter the list, `sort_by` and `order` sort it, and `limit` sets its length. `DELETE` resets the \
+        statistics.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/statements?limit=5""#,
         ..Route::new("/api/v1/statements", "GET, DELETE", Action::Statements)
     },
     Route {
-        about: "Lists the continuous queries, with their last run and its error.",
+        about: "Lists the continuous queries, each with its last run and that run's error, if any.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/continuous_queries""#,
         ..Route::for_admins(
             "/api/v1/continuous_queries",
@@ -308,91 +327,101 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         )
     },
     Route {
-        about: "Lists the space that each retention policy takes on disk, with its largest measurements.",
+        about: "Lists the disk usage of each retention policy and its largest measurements.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/storage""#,
         ..Route::for_admins("/api/v1/storage", "GET", Action::Storage)
     },
     Route {
-        about: "Compacts data files now. The JSON body may name `db`, `rp`, `measurement`, `from`, `to` and `wait_secs`. \
-The status is 202 when the work goes on after that time. `{\"clock\": \"ok\"}` confirms a wall clock that the node doubts.",
+        about: "Starts a compaction. The JSON body can restrict it with `db`, `rp`, `measurement`, `from` and `to`. The \
+        request waits for up to `wait_secs`; if the compaction is still running then, the status is 202. The body \
+        `{\"clock\": \"ok\"}` instead confirms a wall clock that the node considers suspect.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/compact" --data-binary '{"db": "home", "wait_secs": 60}'"#,
         ..Route::for_admins("/api/v1/compact", "POST", Action::Compact)
     },
     Route {
         returns_points: true,
-        about: "Serves `hyperbytedb backup`. `POST` begins a backup and returns its `id` and the list of its files, `GET` \
-with `id` and `file` returns a file, `DELETE` with `id` ends it.",
+        about: "Used by `hyperbytedb backup`. `POST` starts a backup and returns its `id` and file list. `GET` with `id` \
+        and `file` downloads a file. `DELETE` with `id` ends the backup.",
         example: r#"curl --fail --request POST "$HYPERBYTEDB_URL/api/v1/backup?database=home""#,
         ..Route::for_admins("/api/v1/backup", "GET, POST, DELETE", Action::Backup)
     },
     Route {
         returns_points: true,
-        about: "Returns the points of `db` as line protocol, with the statements that create the database. `rp`, \
-`measurement`, `start` and `end` (RFC 3339) choose, `lponly=true` leaves the statements out. `format=parquet` returns one \
-measurement as a Parquet file; with `partitioned=true` its columns are named as in [a copy](outgrow.md#column-names). \
-`format=days` lists the days that have points, and the columns of each measurement. `format=expiry` gives, for each policy, the \
-time in nanoseconds before which points may have expired. An unknown `rp` or `measurement` and a `start` after `end` are errors \
-in line protocol.",
+        about: "Exports the points of `db` as line protocol, preceded by the statements that create the database.\n\n\
+        | Parameter | Meaning |\n\
+        |---|---|\n\
+        | `rp`, `measurement`, `start`, `end` | Select the points. Times are RFC 3339. |\n\
+        | `lponly=true` | Omits the statements. |\n\
+        | `format=parquet` | Returns one measurement as a Parquet file. With `partitioned=true`, columns are named as \
+        in [a Parquet export](outgrow.md#column-names). |\n\
+        | `format=days` | Lists the days that have points, and the columns of each measurement. |\n\
+        | `format=expiry` | Returns, for each retention policy, the time in nanoseconds before which points may have \
+        expired. |\n\n\
+        A line protocol export fails if `rp` or `measurement` does not exist, or if `start` is after `end`.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/export?db=home&measurement=weather""#,
         ..Route::for_admins("/api/v1/export", "GET", Action::Export)
     },
     Route {
         returns_points: true,
-        about: "Returns the number of values in `db` and a sum of their hashes, as a line of JSON for each measurement, or \
-with `by=field` for each field of each series. Two databases with equal sums hold the same points. `rp`, `measurement`, `start` \
-and `end` choose. `points/src/digest.rs` says how a value is hashed.",
+        about: "Returns a digest of `db`: the number of values and the sum of their hashes. The response has one JSON \
+        line per measurement, or with `by=field` one per field of each series. Two databases with equal digests contain \
+        the same points. `rp`, `measurement`, `start` and `end` select the points. The hash is defined in \
+        `points/src/digest.rs`.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/digest?db=home&measurement=weather""#,
         ..Route::for_admins("/api/v1/digest", "GET", Action::Digest)
     },
     Route {
         returns_points: true,
-        about: "Serves `hyperbytedb migrate` and `hyperbytedb shadow`: see [from-influxdb.md](from-influxdb.md). The last \
-part of the path names the operation; `status` says whether a migration is open, and which databases it copies. The other \
-operations may change between versions, so use the commands of the node's version.",
+        about: "Used by `hyperbytedb migrate` and `hyperbytedb shadow`: see [from-influxdb.md](from-influxdb.md). The \
+        last path segment is the operation. `status` reports whether a migration is in progress and which databases it \
+        copies. The other operations may change between versions, so use a CLI of the same version as the node.",
         example: r#"curl --fail --request POST "$HYPERBYTEDB_URL/api/v1/migration/status""#,
         ..Route::for_admins("/api/v1/migration/{id}", "POST", Action::Migration)
     },
     Route {
         access: Access::Anybody,
-        about: "A page for browsers to look at the data: see [console.md](console.md). It holds no data itself. \
-`console.enabled = false` removes it.",
+        about: "Serves the web console: see [console.md](console.md). The page itself contains no data. \
+        `console.enabled = false` disables it.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/console/""#,
         ..Route::new("/console/", "GET", Action::Console)
     },
     Route {
         access: Access::Anybody,
-        about: "Sends browsers to `/console/`. Other clients get 404, as from InfluxDB.",
+        about: "Redirects browsers to `/console/`. Other clients get 404, as in InfluxDB.",
         example: r#"curl --fail --header 'Accept: text/html' "$HYPERBYTEDB_URL/""#,
         ..Route::new("/", "GET", Action::Root)
     },
     Route {
         access: Access::Anybody,
-        about: "Does the same as `/`.",
+        about: "Same as `/`.",
         example: r#"curl --fail --header 'Accept: text/html' "$HYPERBYTEDB_URL/console""#,
         ..Route::new("/console", "GET", Action::Root)
     },
     Route {
         class: Class::Write,
-        about: "Writes a file of line protocol or CSV to `db` and `rp`, with the options of `hyperbytedb import` as parameters: \
-`measurement`, `tags`, `time`, `time_format`, `timezone`, `ambiguous_time`, `period_start=true`, `columns`, `skip_rows`, \
-`delimiter`, `decimal`, `accounting=true`, `missing`, `types`, `encoding`, `precision` and `csv=true`. `file_name` gives the \
-default measurement. The response says how many lines were `written`, why others were `refused`, and has `warnings`. For CSV, \
-`csv` counts the `rows` read, the `points` and `values` stored, the points `replaced`, and the `conflicts` among them, in which a \
-value was lost. \
-`dry_run=true` shows the first points and writes nothing. An unknown parameter is an error.",
+        about: "Imports a line protocol or CSV file into `db` and `rp`. The options of `hyperbytedb import` are passed as \
+        parameters: `measurement`, `tags`, `time`, `time_format`, `timezone`, `ambiguous_time`, `period_start=true`, \
+        `columns`, `skip_rows`, `delimiter`, `decimal`, `accounting=true`, `missing`, `types`, `encoding`, `precision` \
+        and `csv=true`. The default measurement is derived from `file_name`. `dry_run=true` returns the first points \
+        and writes nothing. Unknown parameters are rejected.\n\n\
+        The response contains the number of lines `written`, the reasons why others were rejected (`refused`), and \
+        `warnings`. For CSV, the `csv` object counts the `rows` read, the `points` and `values` stored, the points \
+        `replaced`, and the `conflicts` (replacements that lost a value).",
         example: r#"printf 'time,city,temperature\n2025-12-22 00:00,Oslo,3.5\n' | curl --fail --data-binary @- \
   "$HYPERBYTEDB_URL/api/v1/import?db=home&measurement=weather&tags=city""#,
         ..Route::new("/api/v1/import", "POST", Action::Import)
     },
     Route {
-        about: "Counts the series of `db` by measurement, and with `measurement` also the values of its tags and those that \
-most series have. `rp` chooses a retention policy, `top` the length of the lists (50). No points are read.",
+        about: "Counts the series of `db` per measurement. With `measurement`, it also counts the values of each tag and \
+        lists the values with the most series. `rp` selects a retention policy, and `top` sets the length of the lists \
+        (default: 50). No points are read.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/cardinality?db=home&measurement=weather""#,
         ..Route::for_admins("/api/v1/cardinality", "GET", Action::Cardinality)
     },
     Route {
         returns_points: true,
-        about: "Lists the Parquet files that hold the points of `measurement` in `db` now; `rp`, `start` and `end` choose.",
+        about: "Lists the Parquet files that currently contain the points of `measurement` in `db`. `rp`, `start` and \
+        `end` filter the list.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/files?db=home&measurement=weather""#,
         ..Route::for_admins("/api/v1/files", "GET", Action::Files)
     },
@@ -403,17 +432,17 @@ most series have. `rp` chooses a retention policy, `top` the length of the lists
         ..Route::probe("/metrics", "GET, HEAD", Action::Metrics)
     },
     Route {
-        about: "Returns the statistics that InfluxDB has under this path.",
+        about: "Returns InfluxDB-compatible runtime statistics.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/debug/vars""#,
         ..Route::for_admins("/debug/vars", "GET", Action::DebugVars)
     },
     Route {
-        about: "Returns the log level. `PUT` with `level` changes it until the process ends.",
+        about: "Returns the log level. `PUT` with `level` changes it until the process exits.",
         example: r#"curl --fail --request PUT "$HYPERBYTEDB_URL/debug/log-level?level=info""#,
         ..Route::for_admins("/debug/log-level", "GET, PUT", Action::LogLevel)
     },
     Route {
-        about: "Says what this node knows of the others: their state, and how many entries they lag behind.",
+        about: "Returns this node's view of its peers: their state and their replication lag in entries.",
         ..Route::for_admins(
             "/cluster/metrics",
             "GET",
@@ -425,12 +454,12 @@ most series have. `rp` chooses a retention policy, `top` the length of the lists
         ..Route::for_admins("/cluster/nodes", "GET", Action::Cluster(Operation::Nodes))
     },
     Route {
-        about: "Names the node that leads schema changes.",
+        about: "Returns the Raft leader, which orders schema changes.",
         ..Route::for_admins("/cluster/leader", "GET", Action::Cluster(Operation::Leader))
     },
     Route {
-        about: "Compares this node's data with that of the others. `database` narrows the comparison, `flush=true` includes \
-points that are only in memory.",
+        about: "Compares this node's data with its peers' data. `database` limits the comparison to one database. \
+        `flush=true` includes points that are not flushed yet.",
         ..Route::for_admins(
             "/cluster/replicas",
             "GET",
@@ -438,7 +467,7 @@ points that are only in memory.",
         )
     },
     Route {
-        about: "Adds a node, or gives one a new address: `{\"node_id\": 4, \"addr\": \"10.0.0.4:8086\"}`.",
+        about: "Adds a node, or changes a node's address: `{\"node_id\": 4, \"addr\": \"10.0.0.4:8086\"}`.",
         ..Route::for_admins(
             "/cluster/membership/add-node",
             "POST",
@@ -446,7 +475,7 @@ points that are only in memory.",
         )
     },
     Route {
-        about: "Removes a node for good: `{\"node_id\": 4}`.",
+        about: "Removes a node permanently: `{\"node_id\": 4}`.",
         ..Route::for_admins(
             "/cluster/membership/remove-node",
             "POST",
@@ -454,7 +483,8 @@ points that are only in memory.",
         )
     },
     Route {
-        about: "Hands over what this node leads before it is stopped, and returns how many entries are still on their way.",
+        about: "Prepares this node for shutdown: transfers its leadership, and returns the number of entries that are \
+        not replicated yet.",
         ..Route::for_admins("/internal/drain", "POST", Action::Cluster(Operation::Drain))
     },
 ];
@@ -462,14 +492,14 @@ points that are only in memory.",
 const HEAD: &str = "\
 # HTTP API
 
-Clients of InfluxDB 1.x, and the writing half of those for 2.x, find the paths that they know.
-[compatibility.md](compatibility.md) lists what differs. Credentials go into the header `Authorization` (`Basic`, or
-`Token user:password`) or into the parameters `u` and `p`. An error is JSON with a member `error`.
-Requests that [foreign web pages](security.md#web-pages) send through a browser get 403.
+HyperbyteDB serves the InfluxDB 1.x API and the write routes of the 2.x API.
+[compatibility.md](compatibility.md) lists the differences. Send credentials in the `Authorization` header (`Basic`, or
+`Token user:password`) or in the parameters `u` and `p`. Errors are JSON objects with an `error` member.
+Browser requests from [other web origins](security.md#web-pages) get 403.
 
 This page is generated from `hyperbytedb/src/http/route.rs`.
 
-| Path | Methods | Open to |
+| Path | Methods | Access |
 |---|---|---|
 ";
 

@@ -59,7 +59,7 @@ pub struct Backends {
     /// The background workers that panicked.
     pub panicked: PanickedWorkers,
     pub mirror: MirrorStatus,
-    /// Whether browsers get a page to look at the data.
+    /// Whether the web console is enabled.
     pub has_console: bool,
     /// `None` if metrics are off.
     pub scrape: Option<Scrape>,
@@ -69,7 +69,7 @@ pub struct Backends {
     pub plain_body_bytes_max: usize,
 }
 
-/// Checks everything about a request that its head reveals, so that it can be refused before its body arrives. The
+/// Checks everything about a request that its head reveals, so that it can be rejected before its body arrives. The
 /// handlers check again, because databases and privileges may change in the meantime.
 ///
 /// # Errors

@@ -20,7 +20,7 @@ use node::write::{
     BodyFormat, Consistency, WriteError, WriteRequest, WriteService, check_current_name,
 };
 
-/// The header of writes that bring the history of another database.
+/// The header that marks an import of historical data from another database.
 const IMPORTED: &str = "x-hyperbytedb-import";
 
 /// Stores the points of an InfluxDB 1.x request.
@@ -93,7 +93,7 @@ fn is_copy(identity: &Identity) -> bool {
     identity.name() == Some(COPY_USER)
 }
 
-/// The part that a write has in a migration.
+/// The role of a write in a migration, if it has one.
 fn migrated(request: &Received, origin: Origin) -> Result<Option<MigratedWrite>, HttpError> {
     if is_copy(&request.identity) {
         return Ok(Some(MigratedWrite::Copy));
@@ -104,7 +104,7 @@ fn migrated(request: &Received, origin: Origin) -> Result<Option<MigratedWrite>,
     match run.parse() {
         Ok(version) if origin == Origin::Imported => Ok(Some(MigratedWrite::Run(Version(version)))),
         _ => Err(HttpError::Parameter(format!(
-            "migration_run takes the number of a run, and needs the header {IMPORTED}"
+            "migration_run must be a run number and requires the header {IMPORTED}"
         ))),
     }
 }

@@ -29,9 +29,9 @@ impl fmt::Display for Peer {
     }
 }
 
-/// The error for a text that is no address.
+/// The error for a text that is not a valid address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{text:?} is no address: {why}")]
+#[error("{text:?} is not a valid address: {why}")]
 pub struct PeerError {
     text: String,
     why: &'static str,
@@ -46,24 +46,24 @@ pub(super) fn check(text: &str) -> Result<(), PeerError> {
         })
     };
     let Some((host, port)) = text.rsplit_once(':') else {
-        return no("it has no port, as in host:8086");
+        return no("missing port, as in host:8086");
     };
     if !port.parse().is_ok_and(|port: u16| port != 0) || port.starts_with('+') {
-        return no("its port is no number from 1 to 65535");
+        return no("the port must be a number from 1 to 65535");
     }
     let bare = match host.strip_prefix('[') {
         Some(inner) => match inner.strip_suffix(']') {
             Some(v6) if v6.parse::<std::net::Ipv6Addr>().is_ok() => "v6",
-            _ => return no("what stands in brackets is no IPv6 address"),
+            _ => return no("invalid IPv6 address in brackets"),
         },
         None => host,
     };
     let is_host = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
     match bare {
-        "" => no("it has no host"),
-        bare if bare.len() > 253 => no("its host has more than 253 characters"),
+        "" => no("missing host"),
+        bare if bare.len() > 253 => no("the host is longer than 253 characters"),
         bare if !bare.bytes().all(is_host) => {
-            no("its host has characters that no host name has; IPv6 goes into brackets")
+            no("invalid character in the host; IPv6 addresses need brackets")
         }
         _ => Ok(()),
     }
@@ -78,7 +78,7 @@ pub fn host_of(address: &str) -> &str {
 /// Parses `host:port, …`. An address without `http://` or `https://` uses TLS if this node does.
 ///
 /// # Errors
-/// All texts that are no addresses.
+/// One for each invalid address.
 pub fn parse_peers(text: &str, tls_enabled: bool) -> Result<Vec<Peer>, Vec<PeerError>> {
     let default = if tls_enabled {
         Scheme::Https
@@ -130,7 +130,7 @@ pub fn seed_set<'a>(cluster_addr: &'a str, peers: impl Iterator<Item = &'a str>)
 }
 
 impl SeedSet {
-    /// Equal on all nodes with the same configuration.
+    /// The canonical form, which is equal on all nodes with the same configuration.
     #[must_use]
     pub fn text(&self) -> String {
         self.addresses.join(",")

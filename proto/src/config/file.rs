@@ -3,7 +3,7 @@
 use figment::providers::Format;
 use serde::de::{DeserializeOwned, Error as _};
 
-/// TOML; mistakes are reported with their positions.
+/// TOML; errors are reported with their positions.
 pub struct Toml;
 
 impl Format for Toml {
@@ -16,7 +16,7 @@ impl Format for Toml {
     }
 }
 
-/// Describes a mistake and its position. The library's own message also shows the line, which may contain a secret.
+/// Describes a syntax error and its position. Unlike the parser's message, it omits the line, which may hold a secret.
 #[must_use]
 pub fn mistake_in(text: &str, error: &toml::de::Error) -> String {
     let Some(place) = error.span() else {

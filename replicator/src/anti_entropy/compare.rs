@@ -57,7 +57,7 @@ fn at_schema(expected: u64, found: u64) -> Result<(), ClusterError> {
         true => Ok(()),
         false => Err(ClusterError::new(
             ErrorCode::NotReady,
-            format!("the schema is that of change {found} there, of {expected} here"),
+            format!("schema index mismatch: expected {expected}, got {found}"),
         )),
     }
 }

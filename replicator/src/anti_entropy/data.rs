@@ -79,7 +79,7 @@ impl Data<'_> {
             };
             schema_index = answer.schema_index;
             if answer.cells.len() != scopes.len() {
-                let message = "not as many digests as were asked for";
+                let message = "the number of digests in the response does not match the request";
                 return Err(ClusterError::new(ErrorCode::Malformed, message));
             }
             cells.extend(answer.cells);
@@ -128,7 +128,7 @@ impl Data<'_> {
 fn calls(node: &Node, address: &str) -> Result<crate::peer::directory::Calls, ClusterError> {
     let calls = node.directory.calls(address);
     calls.ok_or_else(|| {
-        let message = format!("{address} is no peer any more");
+        let message = format!("{address} is no longer a peer");
         ClusterError::new(ErrorCode::NotReady, message)
     })
 }

@@ -62,7 +62,7 @@ impl Filling {
         let missing: Vec<&str> = missing.collect();
         match !others.is_empty() && (has_whole || missing.is_empty()) {
             true => Next::End,
-            false => Next::Wait(format!("nothing is heard of {}", missing.join(", "))),
+            false => Next::Wait(format!("no heartbeat from {}", missing.join(", "))),
         }
     }
 
@@ -95,7 +95,7 @@ mod tests {
         }
     }
 
-    /// The members that a node asks in turn, and whether it becomes complete. Those in `fail` deliver nothing.
+    /// The members that a node asks in turn, and whether it becomes complete. Those in `failing` deliver nothing.
     fn asked(others: &[&str], heard: &[Introduction], fail: &[&str]) -> (Vec<String>, bool) {
         let others: Vec<String> = others.iter().map(ToString::to_string).collect();
         let (mut filling, mut order) = (Filling::default(), Vec::new());
@@ -129,7 +129,7 @@ mod tests {
         assert!(!asked(&["b", "c", "d"], &two, &[]).1, "d may have more");
         assert_eq!(asked(&["c"], &[empty], &[]), to_end(&["c"]));
         assert!(!asked(&[], &[whole("a")], &[]).1, "no members are known");
-        assert!(!asked(&["b"], &[whole("a")], &[]).1, "a is no member");
+        assert!(!asked(&["b"], &[whole("a")], &[]).1, "a is not a member");
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proto::v1::{Gap, Watermark};
 
-/// Whether no member has the WAL of a gap any more. `logs` are the log ids of all members, or `None` while some are
+/// Whether no member has the WAL of a gap any more. `wal_ids` are the WAL ids of all members, or `None` while some are
 /// unknown.
 pub fn is_lost(gap: &Gap, logs: Option<&[u64]>) -> bool {
     logs.is_some_and(|logs| !logs.contains(&gap.log_id))
@@ -72,7 +72,7 @@ mod tests {
         let others = ["a".to_string(), "b".to_string()];
         let mut lost = Lost::default();
         lost.look(&[gap(7)], None);
-        assert!(lost.is_empty(), "it may be there yet");
+        assert!(lost.is_empty(), "a member may still have the WAL");
         lost.look(&[gap(7), gap(8)], Some(&[8]));
         assert_eq!(lost.closed_by("a", &others), []);
         lost.note("a");

@@ -46,7 +46,7 @@ impl Pair {
     }
 }
 
-/// The measurements that either node has. With `all`, they include hours that are being written to.
+/// The measurements that either node has. `include_busy` adds the hours that are being written to.
 #[must_use]
 pub fn pairs(mine: Vec<ComparedTable>, theirs: Vec<ComparedTable>, all: bool) -> Vec<Pair> {
     let mut pairs: BTreeMap<(String, String, String), Pair> = BTreeMap::new();
@@ -176,7 +176,7 @@ mod tests {
         assert_eq!(
             next(all, 0, &[cell(0, 5)], &[]),
             [],
-            "the other one lacks it"
+            "only the peer lacks data"
         );
         let closer = next(all, 0, &[cell(0, 5)], &[cell(0, many)]);
         assert_eq!(

@@ -15,8 +15,8 @@ const ROUNDS: u64 = 60;
 /// The number of bits in a version below its milliseconds.
 const VERSION_BITS: u32 = 22;
 
-/// The version below which every member has all writes and deletes; `None` if a member is silent or incomplete. `own`
-/// is the settled version of this node, `applied` the index of its last schema change.
+/// The version below which every member has all writes and deletes; `None` if a member is unreachable or incomplete.
+/// `local_version` is the replicated version of this node, `schema_index` the index of its last schema change.
 #[must_use]
 pub fn settled_everywhere(
     (own, applied): (u64, u64),
@@ -92,7 +92,7 @@ pub async fn look(node: &Arc<Node>) {
         ..ProposeRequest::default()
     };
     if let Err(error) = propose::propose(node, request).await {
-        tracing::debug!(%error, "deletes are not forgotten yet");
+        tracing::debug!(%error, "cannot purge tombstones; will retry");
     }
 }
 
@@ -115,7 +115,7 @@ mod tests {
         };
         let others = ["b".to_string(), "c".to_string()];
         let settled = |heard: &[Introduction]| settled_everywhere((50, 3), &others, heard);
-        assert_eq!(settled(&[peer("b", true, 40)]), None, "c is not heard of");
+        assert_eq!(settled(&[peer("b", true, 40)]), None, "no heartbeat from c");
         let all = [peer("b", true, 40), peer("c", true, 60)];
         assert_eq!(settled(&all), Some(40));
         let behind = Introduction {

@@ -34,7 +34,7 @@ pub struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
-    /// Fetches the data that a peer has and this node lacks. With `all`, that includes hours that are being written to.
+    /// Fetches the data that a peer has and this node lacks. `include_busy` adds the hours that are being written to.
     ///
     /// # Errors
     /// When either node does not respond, or their schemas differ. Rows that were already fetched are kept.
@@ -80,7 +80,7 @@ impl<'a> Session<'a> {
         while self.schema_index < schema_index {
             if began.elapsed() > BEHIND_MAX {
                 let message = format!(
-                    "the schema here is that of change {}, there of {schema_index}",
+                    "the local schema (index {}) is behind the peer's (index {schema_index})",
                     self.schema_index
                 );
                 return Err(ClusterError::new(ErrorCode::NotReady, message));
@@ -126,7 +126,7 @@ impl<'a> Session<'a> {
             let scope = [pair.scope(hours, plan::CELL_HOURS[level])];
             let (own, other) = self.digests(&scope).await?;
             let next = plan::next(hours, level, &own[0].cells, &other[0].cells);
-            // `parts` is a stack, so the newest part is pushed last.
+            // `pending_ranges` is a stack, so the newest range is pushed last.
             for next in next.into_iter().rev() {
                 match next {
                     Next::Closer { hours, level } => parts.push((hours, level)),
@@ -202,7 +202,8 @@ impl<'a> Session<'a> {
         let mut chunks = self.theirs.rows(request).await?;
         loop {
             let next = tokio::time::timeout(SILENCE, chunks.message()).await;
-            let silent = |_| ClusterError::new(ErrorCode::NotReady, "a peer stopped to send rows");
+            let silent =
+                |_| ClusterError::new(ErrorCode::NotReady, "the peer stopped sending rows");
             let Some(chunk) = next.map_err(silent)?? else {
                 return Ok(());
             };

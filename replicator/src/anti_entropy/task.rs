@@ -22,8 +22,8 @@ const LOOK_EACH: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_secs(5);
 
 /// The gaps that close once this node has all data of a peer: gaps in the peer's own WAL, and gaps that a complete peer
-/// has received. If no node has a WAL any more, the other nodes have everything that is left of it. `logs` are the log
-/// ids of all members, or `None` while some are unknown.
+/// has received. If no node has a WAL any more, the other nodes have everything that is left of it. `wal_ids` are the
+/// WAL ids of all members, or `None` while some are unknown.
 fn closed_by(peer: &Introduction, gaps: &[Gap], logs: Option<&[u64]>) -> Vec<Watermark> {
     let closes = |gap: &&Gap| {
         let has_come = |mark: &Watermark| {
@@ -56,7 +56,7 @@ pub fn whom_to_ask(
     of_peer.max_by_key(|(_, closed)| closed.len())
 }
 
-/// The log ids of the other members as they last reported them; `None` while a member has never been heard.
+/// The WAL ids of the other members as they last reported them; `None` until each has sent a heartbeat.
 fn logs_of_members(node: &Node) -> Option<Vec<u64>> {
     let others = other_members(node);
     let log = |address: &String| Some(node.directory.last_heard(address)?.introduction.log_id);
@@ -195,7 +195,7 @@ fn heard_members(node: &Node) -> Vec<Introduction> {
 
 async fn end_syncing(node: &Node) {
     if let Err(error) = node.database.set_syncing(false).await {
-        tracing::warn!(%error, "cannot tell the database that it has all data");
+        tracing::warn!(%error, "cannot mark the initial sync as complete in the database");
     }
     refresh(node).await;
 }
@@ -271,7 +271,7 @@ mod tests {
         assert_eq!(
             asked(&gaps, &[peer("b", 9, true, 99)]),
             None,
-            "it has not come as far"
+            "its watermark is too low"
         );
         assert_eq!(
             asked(&gaps, &[peer("b", 9, false, 100)]),
@@ -280,7 +280,7 @@ mod tests {
         );
         let heard = [peer("b", 9, true, 100), peer("c", 8, true, 100)];
         assert_eq!(asked(&gaps, &heard), Some(("c".into(), 2)));
-        // The node that wrote log 7 is gone for good, and no other node has all of it.
+        // The node that wrote WAL 7 is gone for good, and no other node has all of it.
         let (whole, lacking) = (peer("b", 9, true, 99), peer("d", 10, false, 99));
         let lost = |peer: &Introduction, logs: &[u64]| {
             let asked = whom_to_ask(&gaps[..1], std::slice::from_ref(peer), Some(logs));

@@ -75,7 +75,7 @@ impl Connection {
             return Err(ClusterError::new(ErrorCode::NotReady, reason));
         }
         self.node.directory.raft_calls(&address).ok_or_else(|| {
-            ClusterError::new(ErrorCode::NotReady, format!("{address} is no member"))
+            ClusterError::new(ErrorCode::NotReady, format!("{address} is not a member"))
         })
     }
 
@@ -153,7 +153,7 @@ impl RaftNetwork<TypeConfig> for Connection {
         _rpc: InstallSnapshotRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Result<InstallSnapshotResponse<u64>, Failure<RaftError<u64, InstallSnapshotError>>> {
-        let error = ClusterError::new(ErrorCode::Internal, "snapshots are sent as a whole");
+        let error = ClusterError::new(ErrorCode::Internal, "chunked snapshots are not supported");
         Err(RPCError::Network(NetworkError::new(&error)))
     }
 

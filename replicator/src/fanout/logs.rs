@@ -89,8 +89,8 @@ pub async fn run(node: Arc<Node>, store: Arc<dyn HintStore>) {
     }
 }
 
-/// Replicates one WAL to all peers. With `end`, the position that it has reached by now, it is the current WAL of the
-/// database. Without `end`, only the hints of an earlier WAL are left.
+/// Replicates one WAL to all peers. For the current WAL of the database, `wal_end` is the position that it has reached
+/// by now. Without `wal_end`, only the hints of an earlier WAL are left.
 fn line(
     node: &Arc<Node>,
     store: &Arc<dyn HintStore>,

@@ -18,7 +18,7 @@ use crate::random::Random;
 const BYTES_MIN: usize = 64 << 10;
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
-/// Pause after a refusal, which may be caused by a configuration mistake.
+/// Delay after a rejection, which may be caused by a configuration mistake.
 const REFUSED_AGAIN: Duration = Duration::from_secs(5);
 /// The interval at which an idle pipeline checks whether the peer still has the same disks.
 const IDLE: Duration = Duration::from_secs(1);
@@ -86,7 +86,7 @@ pub enum Verdict {
     /// The peer's watermark differs from the assumed position.
     At(u64),
     Later(Option<Duration>),
-    /// The peer will refuse requests until an operator changes a configuration.
+    /// The peer will reject requests until an operator changes a configuration.
     Refused,
 }
 
@@ -156,7 +156,7 @@ impl Pipeline {
                 Ok(Verdict::At(watermark)) => {
                     self.at(watermark).await;
                     if watermark == batch.after {
-                        // The peer refuses the very position that it reports.
+                        // The peer rejects the very position that it reports.
                         self.failed(outcome, &mut pace, &mut logged).await;
                     }
                 }
@@ -230,7 +230,7 @@ impl Pipeline {
         if answer.watermark.is_some_and(has_more) {
             // The peer would skip new entries at these positions, but acknowledge them.
             self.is_rolled_back.send_replace(true);
-            return Err("it has entries of this node that this node has lost".to_string());
+            return Err("the peer has WAL entries that this node wrote but has lost".to_string());
         }
         Ok(answer)
     }

@@ -1,4 +1,4 @@
-//! The feed of one WAL, shared by the intake, the pipelines and the hint log.
+//! The replication queue of one WAL, shared by the WAL reader, the pipelines and the hint log.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::state::Feed;
 
-/// Longest wait for the intake to read the WAL again.
+/// Longest wait for the WAL reader to read the WAL again.
 const REWIND_LIMIT: Duration = Duration::from_secs(10);
 
 /// A [`Feed`] that notifies tasks of changes.
@@ -20,9 +20,9 @@ pub struct SharedFeed {
     pub node: NodeId,
     feed: Mutex<Feed>,
     changed: watch::Sender<u64>,
-    /// The position from which the intake must read the WAL again.
+    /// The position from which the WAL reader must read the WAL again.
     pub rewind: watch::Sender<Option<u64>>,
-    /// Whether this is the current WAL of the database, which the intake follows.
+    /// Whether this is the current WAL of the database, which the WAL reader follows.
     pub is_followed: bool,
     /// The position that may be acknowledged, because the cursors for it are saved.
     pub acknowledged: AtomicU64,
@@ -50,12 +50,12 @@ impl SharedFeed {
         u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Reads the feed.
+    /// Reads the queue.
     pub fn read<T>(&self, look: impl FnOnce(&Feed) -> T) -> T {
         look(&self.feed.lock())
     }
 
-    /// Changes the feed and wakes all tasks that wait for a change.
+    /// Changes the queue and wakes all tasks that wait for a change.
     pub fn change<T>(&self, change: impl FnOnce(&mut Feed) -> T) -> T {
         let result = change(&mut self.feed.lock());
         self.changed
@@ -63,7 +63,7 @@ impl SharedFeed {
         result
     }
 
-    /// Changes the feed without waking other tasks.
+    /// Changes the queue without waking other tasks.
     pub fn take<T>(&self, change: impl FnOnce(&mut Feed) -> T) -> T {
         change(&mut self.feed.lock())
     }
@@ -74,7 +74,7 @@ impl SharedFeed {
         self.changed.subscribe()
     }
 
-    /// Asks the intake to read the WAL again from a position, and waits until it has tried.
+    /// Asks the WAL reader to read the WAL again from a position, and waits until it has tried.
     pub async fn rewind_to(&self, after: u64) {
         if !self.is_followed {
             return;

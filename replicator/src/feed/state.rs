@@ -1,7 +1,7 @@
 //! The state of replication as a pure state machine: the entries to send, and the position of each peer.
 //!
 //! This node's own entries arrive in order. They stay in memory, in the *ring*, until every peer has confirmed them or
-//! they are in the hint log on disk. Each peer has a cursor, `answered`. A peer is *hinting* while it is behind the
+//! they are in the hint log on disk. Each peer has a cursor, `confirmed`. A peer is *hinting* while it is behind the
 //! ring, or once its next entry has waited for too long. Then all entries from the lowest cursor of a hinting peer on
 //! go into the hint log, each of them once. They stay there until every peer has confirmed them.
 //!
@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use proto::frame::{ENTRIES_MAX, Frame};
 
-/// The limits of a feed.
+/// The limits of a replication queue.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
     /// Maximum size of the entries in memory, in bytes.
@@ -58,9 +58,9 @@ pub struct Range {
 pub struct Cursor {
     /// The peer has confirmed everything up to this position, or it lies in a gap. The next request starts here.
     pub answered: u64,
-    /// Between `answered` and this position there are only entries of other nodes, so the peer lacks nothing.
+    /// Between `confirmed` and this position there are only entries of other nodes, so the peer lacks nothing.
     pub seen: u64,
-    /// The next request declares a gap that ends at `answered`.
+    /// The next request declares a gap that ends at `confirmed`.
     pub owes_gap: bool,
     /// The end of the last declared gap; 0 if there was none.
     pub gap_end: u64,
@@ -79,7 +79,8 @@ pub enum Next {
     Wait,
     /// Send this batch.
     Send(Batch),
-    /// Read the hint log, which covers everything up to `through`, and pass the frames to [`Feed::of_hints`].
+    /// Read the hint log, which covers everything up to `through`, and pass the frames to
+    /// [`Feed::of_hints`].
     ReadHints { after: u64, through: u64 },
 }
 
@@ -118,7 +119,7 @@ pub struct Feed {
 }
 
 impl Feed {
-    /// Creates a feed that begins above `after`. `hints` is the range that the hint log already covers.
+    /// Creates a queue that begins above `after`. `hint_range` is the range that the hint log already covers.
     #[must_use]
     pub fn new(limits: Limits, after: u64, hints: Option<Range>) -> Self {
         Self {

@@ -4,7 +4,7 @@ use proto::v1::Introduction;
 
 use super::introduction::address_of;
 
-/// Whether another node has undelivered entries for `one` that have waited for long.
+/// Whether another node has undelivered entries for `node` that have waited for long.
 fn is_behind(one: &Introduction, told: &[Introduction]) -> bool {
     let address = address_of(one);
     let mut behind = told.iter().flat_map(|other| &other.behind);

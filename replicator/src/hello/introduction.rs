@@ -1,4 +1,4 @@
-//! The introduction that a node sends with every Hello.
+//! The introduction that a node sends with every heartbeat.
 
 use proto::PROTOCOL;
 use proto::v1::{Introduction, Protocol, RaftPhase};

@@ -14,7 +14,7 @@ pub fn may_have_moved(node: &Node, cluster_addr: &str) -> bool {
     voters.count() <= 2 && !is_heard(node, cluster_addr)
 }
 
-/// This node itself counts as heard.
+/// Whether a node has sent a heartbeat recently. This node itself counts as live.
 fn is_heard(node: &Node, cluster_addr: &str) -> bool {
     if cluster_addr == node.address() {
         return true;

@@ -1,5 +1,5 @@
-//! Hints in RocksDB. Keys are big-endian: `1 ‖ epoch ‖ log ‖ position` for an entry, `0 ‖ log` for the epoch and the
-//! range of a log.
+//! Hints in RocksDB. Keys are big-endian: `1 ‖ epoch ‖ wal ‖ position` for an entry, `0 ‖ wal` for the epoch and the
+//! range of a WAL.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -39,7 +39,8 @@ impl RocksHints {
             if key.first() != Some(&0) {
                 break;
             }
-            let log = held_of(&key, &value).ok_or_else(|| failed("a record is damaged".into()))?;
+            let log =
+                held_of(&key, &value).ok_or_else(|| failed("corrupt metadata record".into()))?;
             held.insert(log.log, log);
         }
         Ok(Self {
@@ -148,7 +149,7 @@ impl HintStore for RocksHints {
             let (key, value) = item.map_err(|error| self.failed(error))?;
             let position = key.get(13..21).and_then(|bytes| bytes.try_into().ok());
             let Some(position) = position.map(u64::from_be_bytes) else {
-                return Err(self.failed("a key of an entry is damaged"));
+                return Err(self.failed("corrupt entry key"));
             };
             bytes += value.len();
             if !frames.is_empty() && (bytes > bytes_max || frames.len() == ENTRIES_MAX) {

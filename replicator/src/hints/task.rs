@@ -15,7 +15,7 @@ use crate::wall::Wall;
 
 /// Largest write, in bytes.
 const WRITE_BYTES: usize = 1 << 20;
-/// Pause between two writes, so that each write gathers more entries.
+/// Delay between two writes, so that each write gathers more entries.
 const GATHER: Duration = Duration::from_millis(5);
 const TICK: Duration = Duration::from_millis(200);
 const RETRY: Duration = Duration::from_secs(1);
@@ -37,7 +37,7 @@ pub struct Hinting {
     pub failing: Mutex<Option<String>>,
 }
 
-/// Maintains the hint log of one feed.
+/// Maintains the hint log of one replication queue.
 pub struct HintTask {
     pub feed: Arc<SharedFeed>,
     pub store: Arc<dyn HintStore>,
@@ -186,7 +186,7 @@ impl HintTask {
         .await?;
         self.state.bytes.store(bytes, Ordering::Relaxed);
         if cut > held.from {
-            // The feed is updated before the hints are deleted, so that a concurrent reader checks again.
+            // The queue is updated before the hints are deleted, so that a concurrent reader checks again.
             self.feed.change(|feed| feed.hints_cut(cut));
             let store = self.store.clone();
             blocking(move || store.truncate(log, cut, false)).await?;

@@ -23,7 +23,7 @@ pub struct SavedCursor {
     pub dropped_through: u64,
 }
 
-/// Cursors by log id (16 hexadecimal digits) and peer.
+/// Cursors by WAL id (16 hexadecimal digits) and peer.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cursors {
     pub logs: BTreeMap<String, BTreeMap<String, SavedCursor>>,
@@ -40,7 +40,7 @@ impl Cursors {
         let path = Self::path(directory);
         match std::fs::read(&path) {
             Ok(bytes) => serde_json::from_slice(&bytes).unwrap_or_else(|error| {
-                tracing::warn!(path = %path.display(), %error, "cursors are damaged; starting over");
+                tracing::warn!(path = %path.display(), %error, "the cursor file is corrupt; resending all entries");
                 Self::default()
             }),
             Err(error) => {

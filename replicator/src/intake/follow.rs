@@ -22,13 +22,13 @@ pub enum Ended {
     OtherLog,
 }
 
-/// Follows the WAL until the database has a new one. `consumed` counts the bytes of the current stream.
+/// Follows the WAL until the database has a new one. `consumed_bytes` counts the bytes of the current stream.
 pub async fn run(database: &Database, feed: &Arc<SharedFeed>, consumed: &AtomicU64) -> Ended {
     loop {
         match follow(database, feed, consumed).await {
-            Ok(()) => tracing::debug!("the database ended Follow; it begins again"),
+            Ok(()) => tracing::debug!("the database closed the WAL stream; reconnecting"),
             Err(error) if error.code == ErrorCode::OtherLog => return Ended::OtherLog,
-            Err(error) => tracing::debug!(%error, "Follow ended; it begins again"),
+            Err(error) => tracing::debug!(%error, "the WAL stream failed; reconnecting"),
         }
         tokio::time::sleep(RETRY).await;
     }

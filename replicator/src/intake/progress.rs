@@ -43,7 +43,7 @@ pub async fn run(node: Arc<Node>, feed: Arc<SharedFeed>, consumed: Arc<AtomicU64
         tokio::select! {
             ended = node.database.progress(stream) => {
                 if let Err(error) = ended {
-                    tracing::debug!(%error, "the database does not take what is told");
+                    tracing::debug!(%error, "cannot report replication progress to the database");
                 }
             }
             () = telling => {}

@@ -15,7 +15,7 @@ struct State {
 
 impl Settling {
     /// Takes the current position and version of the database, and the position that all peers have confirmed. Returns
-    /// the settled version.
+    /// the replicated version.
     pub fn look(&self, written: (u64, u64), answered: u64) -> u64 {
         let mut state = self.0.lock();
         let (position, version) = *state.awaited.get_or_insert(written);
@@ -31,7 +31,7 @@ impl Settling {
         *self.0.lock() = State::default();
     }
 
-    /// The settled version; 0 if there is none yet.
+    /// The replicated version; 0 if there is none yet.
     #[must_use]
     pub fn settled(&self) -> u64 {
         self.0.lock().settled

@@ -152,7 +152,7 @@ impl PeerClient {
         };
         let answer = tokio::time::timeout(CONNECT_TIMEOUT, answering).await;
         let status = answer.map_err(|error| error.to_string())??.status();
-        // During an upgrade, a database of an older version may refuse the method. It does so only after it has
+        // During an upgrade, a database of an older version may reject the method. It does so only after it has
         // accepted the credentials.
         Ok(status.is_success() || status == StatusCode::METHOD_NOT_ALLOWED)
     }
@@ -180,7 +180,7 @@ impl PeerClient {
         };
         let answer = tokio::time::timeout(limit, answering)
             .await
-            .map_err(|_| format!("no answer within {} s", limit.as_secs()))??;
+            .map_err(|_| format!("no response within {} s", limit.as_secs()))??;
         self.connection = Some(connection);
         Ok(answer)
     }

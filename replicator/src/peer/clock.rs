@@ -7,8 +7,8 @@ use parking_lot::Mutex;
 /// The number of measurements to keep per peer.
 const SAMPLES: usize = 8;
 
-/// The four timestamps of a Hello in nanoseconds: the inner ones from the peer's wall clock, the outer ones from this
-/// node's monotonic clock.
+/// The four timestamps of a heartbeat in nanoseconds: the inner ones from the peer's wall clock, the outer ones from
+/// this node's monotonic clock.
 #[derive(Debug, Clone, Copy)]
 pub struct Exchange {
     pub sent: i64,
@@ -73,8 +73,8 @@ struct Held {
 }
 
 impl ClusterTime {
-    /// Cluster time in nanoseconds since 1970. `clocks` are the offsets of this node's wall clock and those of its
-    /// peers from the monotonic clock. The result is remembered once all peers have been asked.
+    /// Cluster time in nanoseconds since 1970. `offsets` are the offsets of this node's wall clock and those of its
+    /// peers from the monotonic clock. The result is remembered once all peers have been contacted.
     pub fn now_ns(&self, clocks: Vec<i64>, steady_ns: i64, are_all: bool) -> i64 {
         let mut held = self.0.lock();
         let agreed = agree(*held, clocks, steady_ns);

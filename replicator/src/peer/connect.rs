@@ -27,7 +27,7 @@ pub async fn connect(
     scheme: Scheme,
     tls: &Arc<ClientConfig>,
 ) -> std::io::Result<PeerStream> {
-    let timed_out = |_| std::io::Error::new(std::io::ErrorKind::TimedOut, "no answer within 5 s");
+    let timed_out = |_| std::io::Error::new(std::io::ErrorKind::TimedOut, "no response within 5 s");
     let connecting = async {
         let stream = sockets.connect(address).await?;
         if scheme == Scheme::Http {

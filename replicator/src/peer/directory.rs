@@ -51,7 +51,7 @@ struct Known {
     /// Whether the peer was contacted, with or without a response.
     was_asked: bool,
     /// The time of the first failed request since the last response, and the latest error. The peer may still send a
-    /// Hello to this node.
+    /// heartbeat to this node.
     silent: Option<(Instant, String)>,
 }
 
@@ -252,7 +252,7 @@ impl Directory {
             if let Some(reason) = &reason
                 && known.blocked.as_ref() != Some(reason)
             {
-                tracing::error!(peer = address, "not communicating with a peer: {reason}");
+                tracing::error!(peer = address, "peer is blocked: {reason}");
             }
             known.blocked = reason;
         }
@@ -269,7 +269,7 @@ impl Directory {
         }
     }
 
-    /// The last error of a peer that has not responded to this node for `time`.
+    /// The last error of a peer that has not responded to this node for `min_duration`.
     #[must_use]
     pub fn silent_for(&self, address: &str, time: Duration) -> Option<String> {
         let all = self.known.lock();

@@ -89,7 +89,7 @@ mod rocks {
     pub struct RocksDisk(DB);
 
     impl RocksDisk {
-        /// Opens or creates the database in the directory that also has the identity. A damaged log has lost votes, so
+        /// Opens or creates the database in the directory that also has the identity. A corrupt log has lost votes, so
         /// the identity is discarded: it must not vote again.
         ///
         /// # Errors

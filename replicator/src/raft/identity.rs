@@ -52,7 +52,7 @@ impl Identity {
         let identity: Self =
             serde_json::from_slice(&bytes).map_err(|error| failed(error.to_string()))?;
         match identity.raft_id() {
-            0 => Err(failed("it holds no id".to_string())),
+            0 => Err(failed("the file contains no Raft id".to_string())),
             _ => Ok(Some(identity)),
         }
     }

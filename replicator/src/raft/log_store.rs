@@ -1,5 +1,5 @@
 //! The Raft log. Every write is durable before it is acknowledged. After a failed write the state of the disk is
-//! unknown, and the store refuses all writes until it is reopened.
+//! unknown, and the store rejects all writes until it is reopened.
 
 // The traits of the Raft library require its large errors unboxed.
 #![allow(clippy::result_large_err)]
@@ -138,7 +138,7 @@ impl LogStore {
         let disk = self.disk.clone();
         let poison = |message: String| {
             self.is_poisoned.store(true, Ordering::Release);
-            let told = format!("Raft's log could not be made durable: {message}");
+            let told = format!("cannot sync the Raft log to disk: {message}");
             tracing::error!("{told}");
             self.fatal.send_replace(Some(told.clone()));
             let source = std::io::Error::other(told);

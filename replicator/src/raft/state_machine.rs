@@ -1,5 +1,5 @@
-//! The database as the state machine of Raft. Calls wait for a silent database, because an error would stop Raft for
-//! good.
+//! The database as the state machine of Raft. Calls wait for an unresponsive database, because an error would stop
+//! Raft for good.
 
 // The traits of the Raft library require its large errors unboxed.
 #![allow(clippy::result_large_err)]
@@ -57,7 +57,7 @@ where
         match call().await {
             Ok(value) => return value,
             Err(error) => {
-                // Logged only once, because the database monitor reports a silent database.
+                // Logged only once, because the database monitor reports an unresponsive database.
                 if !std::mem::replace(&mut told, true) {
                     tracing::warn!(%error, "schema changes are waiting for the database: {what}");
                 }
@@ -107,7 +107,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotBuilder = Self;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId<u64>>, Stored)> {
-        let state = persist("its state", || self.database.state()).await;
+        let state = persist("reading its state", || self.database.state()).await;
         let membership = stored_of(state.membership.as_ref()).map_err(|error| damaged(&error))?;
         let applied = state.applied.as_ref();
         self.applied
@@ -142,13 +142,13 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let request = ApplyRequest {
                 entries: now.to_vec(),
             };
-            let results = persist("a change", || async {
+            let results = persist("applying a change", || async {
                 let results = self.database.apply(request.clone()).await?;
                 match results.len() == count {
                     true => Ok(results),
                     false => Err(ClusterError::new(
                         ErrorCode::Malformed,
-                        "the database answered to another number of entries",
+                        "the database returned the wrong number of results",
                     )),
                 }
             })
@@ -177,7 +177,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     ) -> Result<()> {
         let bytes = snapshot.into_inner();
         let (header, data) = split(&bytes).map_err(|error| damaged(&error))?;
-        persist("a snapshot", || {
+        persist("installing a snapshot", || {
             self.database.install_snapshot(header.clone(), data)
         })
         .await;
@@ -194,7 +194,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
 impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
     async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>> {
-        let (header, data) = persist("a snapshot", || self.database.snapshot()).await;
+        let (header, data) = persist("reading a snapshot", || self.database.snapshot()).await;
         let last_log_id = header.applied.as_ref().and_then(log_id_of);
         let last_membership =
             stored_of(header.membership.as_ref()).map_err(|error| damaged(&error))?;
@@ -218,13 +218,14 @@ impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
 /// Splits a received snapshot into header and data.
 fn split(bytes: &[u8]) -> std::result::Result<(SnapshotHeader, &[u8]), ClusterError> {
     let mut rest = bytes;
-    let header = SnapshotHeader::decode_length_delimited(&mut rest)
-        .map_err(|error| ClusterError::new(ErrorCode::Malformed, format!("a snapshot: {error}")))?;
+    let header = SnapshotHeader::decode_length_delimited(&mut rest).map_err(|error| {
+        ClusterError::new(ErrorCode::Malformed, format!("invalid snapshot: {error}"))
+    })?;
     match header.bytes == rest.len() as u64 {
         true => Ok((header, rest)),
         false => Err(ClusterError::new(
             ErrorCode::Malformed,
-            "a snapshot is not complete",
+            "the snapshot is incomplete",
         )),
     }
 }

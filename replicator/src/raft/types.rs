@@ -124,7 +124,10 @@ pub fn encode(value: &impl Serialize) -> Result<Vec<u8>, ClusterError> {
 /// When the bytes do not encode this type.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ClusterError> {
     rmp_serde::from_slice(bytes).map_err(|error| {
-        ClusterError::new(ErrorCode::Malformed, format!("a message of Raft: {error}"))
+        ClusterError::new(
+            ErrorCode::Malformed,
+            format!("invalid Raft message: {error}"),
+        )
     })
 }
 

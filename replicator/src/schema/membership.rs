@@ -35,7 +35,7 @@ pub async fn change_members(
         Some(change_members_request::Change::Remove(node_id)) => {
             remove(node, node_id, &request.remove_addr)?
         }
-        None => return Err(refused("neither a node to add nor one to remove".into())),
+        None => return Err(refused("the request names no node to add or remove".into())),
     };
     let touched: Vec<String> = set
         .add
@@ -100,7 +100,7 @@ async fn wait_for(node: &Node, address: &str) -> bool {
 }
 
 /// Adds a node. If its node id was known at another address, the node has moved with its disks. The old address is
-/// removed once it is silent.
+/// removed once its heartbeats stop.
 async fn add(node: &Node, added: ListedMember) -> Result<SetMembers, ClusterError> {
     let refused = |message: String| ClusterError::new(ErrorCode::MembersRefused, message);
     if !(1..=proto::ids::NODE_ID_MAX).contains(&added.node_id) {
@@ -117,8 +117,8 @@ async fn add(node: &Node, added: ListedMember) -> Result<SetMembers, ClusterErro
     while let Some(address) = heard_elsewhere(node, &added) {
         if Instant::now() >= until {
             return Err(refused(format!(
-                "node_id {} is that of {address}, which runs: stop it if this is the same node, or give this one \
-                 another number",
+                "node_id {} is in use by the running node {address}: stop it if this is the same node, or give the \
+                 new node a different id",
                 added.node_id
             )));
         }
@@ -138,7 +138,7 @@ async fn add(node: &Node, added: ListedMember) -> Result<SetMembers, ClusterErro
     })
 }
 
-/// Another address at which the node id was heard recently.
+/// Another address from which the node id has sent a heartbeat recently.
 fn heard_elsewhere(node: &Node, added: &ListedMember) -> Option<String> {
     let heard = node.directory.heard_within(node.silence()).into_iter();
     let senders = heard.filter_map(|heard| heard.introduction.sender);
@@ -169,7 +169,7 @@ fn place(node_id: u32, cluster_addr: String) -> RemovedMember {
     }
 }
 
-/// The node with an id: this one, one that was heard, or one that was added by command.
+/// The node with an id: this one, one that has sent a heartbeat, or one that was added by command.
 fn by_number(node: &Node, node_id: u32) -> Option<Sender> {
     let heard = node.directory.peers().into_iter();
     let heard = heard.filter_map(|peer| node.directory.last_heard(&peer.address));
@@ -188,8 +188,8 @@ fn by_number(node: &Node, node_id: u32) -> Option<Sender> {
     })
 }
 
-/// The member at an address, unless it is known to have another id. It may not have been heard since this process
-/// started.
+/// The member at an address, unless it is known to have another id. It may not have sent a heartbeat since this
+/// process started.
 fn by_address(node: &Node, node_id: u32, address: &str) -> Option<Sender> {
     let heard = match address == node.address() {
         true => Some(node.sender()),
@@ -226,7 +226,7 @@ fn remove(node: &Node, node_id: u32, address: &str) -> Result<SetMembers, Cluste
             address => format!(" at {address}"),
         };
         refused(format!(
-            "no node with node_id {node_id} is known{place}: name its address as the members have it: {}",
+            "no node with node_id {node_id} found{place}: specify its address from the member list: {}",
             members.join(", ")
         ))
     })?;
@@ -236,7 +236,7 @@ fn remove(node: &Node, node_id: u32, address: &str) -> Result<SetMembers, Cluste
     let member = view.members.iter().find(is_voter);
     if member.is_some() && voters <= 1 {
         return Err(refused(
-            "it is the last voter: a cluster has one at least".into(),
+            "cannot remove the last voter: a cluster needs at least one".into(),
         ));
     }
     let heard = node.directory.heard_within(node.silence()).into_iter();

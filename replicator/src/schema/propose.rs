@@ -3,7 +3,7 @@
 //! A proposal is repeated until the leader responds; its request id keeps it from being applied twice. The leader
 //! checks the clocks and appends the change to the Raft log, and each node's state machine hands it to its database.
 //! The proposer waits until its own node has applied the change, and for a drop also for the other reachable members. A
-//! node that was away gets the entry, or a snapshot of the schema, when it returns. Points that arrive late for a
+//! node that was down gets the entry, or a snapshot of the schema, when it returns. Points that arrive late for a
 //! dropped database are recognized by their version and discarded.
 
 use std::sync::Arc;
@@ -29,7 +29,7 @@ pub const LIMIT: Duration = Duration::from_secs(10);
 const AGAIN: Duration = Duration::from_millis(100);
 /// Longest time that a drop waits for other members.
 const EVERYWHERE: Duration = Duration::from_secs(2);
-/// Only members that were heard within this time are waited for.
+/// Only members with a heartbeat within this time are waited for.
 const HEARD: Duration = Duration::from_secs(5);
 /// The number of bits in a version below its milliseconds.
 const VERSION_BITS: u32 = 22;
@@ -63,7 +63,7 @@ async fn put_in_order(
     wait_here(node, result.index, deadline).await.map_err(|()| {
         ClusterError::new(
             ErrorCode::OutcomeUnknown,
-            "the change is decided, but the database of this node has not applied it within 10 s",
+            "the change is committed, but the database of this node has not applied it within 10 s",
         )
     })?;
     let mut not_applied = Vec::new();
@@ -109,7 +109,8 @@ async fn decide(
         if last.is_empty() {
             last = no_leader(node);
         }
-        let message = format!("outcome unknown: the change was sent, no answer came ({last})");
+        let message =
+            format!("outcome unknown: the change was sent, but no response arrived ({last})");
         return Err(ClusterError::new(ErrorCode::OutcomeUnknown, message));
     }
     Err(ClusterError::new(ErrorCode::NoLeader, no_leader(node)))
@@ -128,7 +129,7 @@ async fn attempt(node: &Arc<Node>, request: &ProposeRequest) -> Result<ApplyResu
     let mut calls = calls.ok_or_else(|| {
         ClusterError::new(
             ErrorCode::NoLeader,
-            format!("{} is not known", view.leader_addr),
+            format!("the leader {} is not a known peer", view.leader_addr),
         )
     })?;
     let message = PeerProposeRequest {
@@ -139,14 +140,11 @@ async fn attempt(node: &Arc<Node>, request: &ProposeRequest) -> Result<ApplyResu
         .propose(node.directory.request(message, LIMIT))
         .await?;
     answer.into_inner().result.ok_or_else(|| {
-        ClusterError::new(
-            ErrorCode::Internal,
-            "the leader has answered without a result",
-        )
+        ClusterError::new(ErrorCode::Internal, "the leader's response has no result")
     })
 }
 
-/// Refuses a version far ahead of cluster time, because the clocks of all nodes would follow it.
+/// Rejects a version far ahead of cluster time, because the clocks of all nodes would follow it.
 fn check_version(version: u64, of: &str, now_ms: u64, bound_ms: u64) -> Result<(), ClusterError> {
     let ahead_ms = (version >> VERSION_BITS).saturating_sub(now_ms);
     match ahead_ms <= bound_ms.saturating_mul(2) {
@@ -154,14 +152,14 @@ fn check_version(version: u64, of: &str, now_ms: u64, bound_ms: u64) -> Result<(
         false => Err(ClusterError::new(
             ErrorCode::ClockWrong,
             format!(
-                "the change has a version of {of} that is {ahead_ms} ms ahead of cluster time: the clock of \
-                 that node is wrong, or was when what is to be deleted was written"
+                "the version of the change from {of} is {ahead_ms} ms ahead of cluster time: that node's clock is \
+                 wrong, or was wrong when the data to delete was written"
             ),
         )),
     }
 }
 
-/// Appends a change from the node `of` to the Raft log of this node, the leader.
+/// Appends a change from the node `origin` to the Raft log of this node, the leader.
 ///
 /// # Errors
 /// When this node no longer leads, or one of the two nodes has a wrong clock.
@@ -173,7 +171,7 @@ pub async fn write(
     let offset = node.directory.cluster_offset_ms();
     if offset.unsigned_abs() > node.config.cluster.max_clock_skew_ms {
         let message = format!(
-            "the clock of the leader {} is {} ms from cluster time: set it right",
+            "the clock of the leader {} is {} ms from cluster time: correct its system clock",
             node.address(),
             -offset
         );
@@ -188,7 +186,7 @@ pub async fn write(
         .and_then(|change| change.kind.as_ref());
     if node.cluster_id().is_empty() && !matches!(kind, Some(Kind::SetClusterId(_))) {
         // A cluster without an id cannot be distinguished from another one.
-        let message = "the cluster is just being founded";
+        let message = "the cluster is still being formed";
         return Err(ClusterError::new(ErrorCode::NotReady, message));
     }
     let change = request.change.as_ref().map(Message::encode_to_vec);
@@ -204,7 +202,7 @@ pub async fn write(
         }
         Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Err(ClusterError::new(
             ErrorCode::NotLeader,
-            format!("{} does not lead any more", node.address()),
+            format!("{} is no longer the leader", node.address()),
         )),
         Err(RaftError::APIError(error)) => {
             Err(ClusterError::new(ErrorCode::NotReady, error.to_string()))
@@ -229,7 +227,7 @@ pub async fn wait_here(node: &Node, index: u64, deadline: Instant) -> Result<(),
     }
 }
 
-/// Waits for all members that were heard recently. Returns those that have not applied the index in time.
+/// Waits for all members with a recent heartbeat. Returns those that have not applied the index in time.
 async fn wait_everywhere(node: &Arc<Node>, index: u64) -> Vec<String> {
     let mut waits = tokio::task::JoinSet::new();
     let heard = node.directory.heard_within(HEARD).into_iter();
@@ -264,7 +262,7 @@ mod tests {
     fn a_version_that_all_clocks_would_follow_is_refused_by_name() {
         let version = |ms: u64| ms << VERSION_BITS;
         let check = |version| check_version(version, "b:8086", 1_000_000, 10_000);
-        assert_eq!(check(0), Ok(()), "changes of the order itself have none");
+        assert_eq!(check(0), Ok(()), "internal changes have no version");
         assert_eq!(check(version(1_020_000)), Ok(()));
         let refused = check(version(1_020_001)).unwrap_err();
         assert_eq!(refused.code, ErrorCode::ClockWrong);

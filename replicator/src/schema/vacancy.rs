@@ -6,7 +6,7 @@ use proto::v1::{Member, Sender};
 
 use crate::node::Node;
 
-/// Members that were heard within this time count as running.
+/// Members with a heartbeat within this time count as running.
 const HEARD: Duration = Duration::from_secs(5);
 
 /// The state of a member.
@@ -63,7 +63,7 @@ fn tell(members: &[(String, Standing)]) -> String {
         more => why.push(format!("{} do not", more.join(", "))),
     }
     if !lost.is_empty() {
-        why.push(format!("Raft's log is lost at {}", lost.join(", ")));
+        why.push(format!("Raft log lost on {}", lost.join(", ")));
     }
     let why = match why.is_empty() {
         true => String::new(),
@@ -71,17 +71,23 @@ fn tell(members: &[(String, Standing)]) -> String {
     };
     let all = members.len();
     let answering = all - silent.len() - lost.len();
-    let verb = if answering == 1 { "answers" } else { "answer" };
+    let verb = if answering == 1 {
+        "responds"
+    } else {
+        "respond"
+    };
     // A leader could readmit nodes that lost their log, but its election needs a majority of members that still have
     // one.
     let remedy = match 2 * (all - lost.len()) > all {
         true => "",
         false => {
-            "; most of the logs are lost for good: run hyperbytedb-replicator --force-new-cluster on a node \
+            "; too many Raft logs are lost to elect one: run hyperbytedb-replicator --force-new-cluster on a node \
              that has all data (docs/clustering.md)"
         }
     };
-    format!("no leader: {answering} of {all} members {verb}{why}{remedy}; writes and queries go on")
+    format!(
+        "no leader: {answering} of {all} members {verb}{why}{remedy}; writes and queries continue"
+    )
 }
 
 #[cfg(test)]
@@ -101,13 +107,13 @@ mod tests {
         use Standing::{Answers, Lost, Silent};
         assert_eq!(
             told(&[("a", Answers), ("b", Silent), ("c", Silent)]),
-            "no leader: 1 of 3 members answers (b, c do not); writes and queries go on"
+            "no leader: 1 of 3 members responds (b, c do not); writes and queries continue"
         );
         let one_of_three = told(&[("a", Answers), ("b", Answers), ("c", Lost)]);
-        assert!(one_of_three.contains("2 of 3 members answer (Raft's log is lost at c);"));
+        assert!(one_of_three.contains("2 of 3 members respond (Raft log lost on c);"));
         let one_of_two = told(&[("a", Answers), ("b", Lost)]);
         assert!(
-            one_of_two.contains("1 of 2 members answers"),
+            one_of_two.contains("1 of 2 members responds"),
             "{one_of_two}"
         );
         assert!(one_of_two.contains("--force-new-cluster"), "{one_of_two}");
@@ -132,7 +138,7 @@ mod tests {
         assert_eq!(
             standing_of(&member(7), &heard(0)),
             Standing::Answers,
-            "it begins"
+            "it is still starting"
         );
         assert_eq!(standing_of(&member(0), &heard(7)), Standing::Answers);
         assert_eq!(standing_of(&member(7), &heard(8)), Standing::Lost);

@@ -37,7 +37,7 @@ impl MetricsAccess {
                 is_known
             }
             Err(error) => {
-                tracing::debug!(%error, "the database does not say who may read metrics");
+                tracing::debug!(%error, "cannot verify metrics credentials with the database");
                 self.0.lock().as_ref() == Some(given)
             }
         }

@@ -21,7 +21,7 @@ pub const METRICS: &[(&str, &str, &str)] = &[
     (
         "hyperbytedb_replicator_degraded",
         "gauge",
-        "Number of current problems. /health names them.",
+        "Number of current problems, which /health lists.",
     ),
     (
         "hyperbytedb_replicator_tls_certificate_expires_timestamp_seconds",
@@ -31,17 +31,17 @@ pub const METRICS: &[(&str, &str, &str)] = &[
     (
         "hyperbytedb_replicator_ring_bytes",
         "gauge",
-        "Bytes of this node's entries in memory.",
+        "Size in bytes of the WAL entries that are buffered in memory for replication.",
     ),
     (
         "hyperbytedb_replicator_taken",
         "gauge",
-        "Position up to which the replicator has read this node's entries.",
+        "Position up to which the replicator has read this node's WAL.",
     ),
     (
         "hyperbytedb_replicator_acknowledged",
         "gauge",
-        "Position up to which this node's entries are stored by each peer or in the hint log.",
+        "WAL position up to which all entries are stored on every peer or in the hint log.",
     ),
     (
         "hyperbytedb_replicator_hint_bytes",
@@ -51,47 +51,47 @@ pub const METRICS: &[(&str, &str, &str)] = &[
     (
         "hyperbytedb_replicator_hints_written_total",
         "counter",
-        "Entries written to the hint log.",
+        "WAL entries written to the hint log.",
     ),
     (
         "hyperbytedb_replicator_hints_cut_total",
         "counter",
-        "Positions dropped from the hint log because of its limits.",
+        "WAL positions dropped from the hint log because it reached its size or age limit.",
     ),
     (
         "hyperbytedb_replicator_agreement_sessions_total",
         "counter",
-        "Comparisons of this node's data with a peer's.",
+        "Completed anti-entropy sessions. Each compares this node's data with one peer's.",
     ),
     (
         "hyperbytedb_replicator_agreement_failures_total",
         "counter",
-        "Comparisons that did not finish.",
+        "Failed anti-entropy sessions.",
     ),
     (
         "hyperbytedb_replicator_agreement_differing_total",
         "counter",
-        "Time ranges of measurements in which a peer's data differed.",
+        "Time ranges in which anti-entropy found that a measurement differs from a peer's copy.",
     ),
     (
         "hyperbytedb_replicator_agreement_rows_total",
         "counter",
-        "Rows fetched from peers.",
+        "Rows fetched from peers by anti-entropy.",
     ),
     (
         "hyperbytedb_replicator_agreement_bytes_total",
         "counter",
-        "Bytes of the rows fetched from peers.",
+        "Bytes fetched from peers by anti-entropy.",
     ),
     (
         "hyperbytedb_replicator_gaps",
         "gauge",
-        "Ranges of other nodes' logs that were never received and still have to be fetched.",
+        "Ranges of peers' WALs that this node missed and anti-entropy has not repaired yet.",
     ),
     (
         "hyperbytedb_replicator_clock_offset_seconds",
         "gauge",
-        "Cluster time minus this node's clock.",
+        "Cluster time minus this node's clock, in seconds.",
     ),
     (
         "hyperbytedb_replicator_raft_term",
@@ -111,67 +111,67 @@ pub const METRICS: &[(&str, &str, &str)] = &[
     (
         "hyperbytedb_replicator_raft_members",
         "gauge",
-        "Members of the cluster.",
+        "Number of cluster members.",
     ),
     (
         "hyperbytedb_replicator_peer_up",
         "gauge",
-        "1 if the peer has been heard from recently.",
+        "1 if the peer has sent a heartbeat recently.",
     ),
     (
         "hyperbytedb_replicator_peer_lag_entries",
         "gauge",
-        "Entries of this node that the peer has not acknowledged.",
+        "WAL entries of this node that the peer has not acknowledged.",
     ),
     (
         "hyperbytedb_replicator_peer_lag_bytes",
         "gauge",
-        "Bytes of the entries that the peer has not acknowledged, as far as they are in memory.",
+        "Size in bytes of the in-memory WAL entries that the peer has not acknowledged.",
     ),
     (
         "hyperbytedb_replicator_peer_lag_seconds",
         "gauge",
-        "Age of the oldest entry that the peer has not acknowledged.",
+        "Age in seconds of the oldest WAL entry that the peer has not acknowledged.",
     ),
     (
         "hyperbytedb_replicator_peer_answered",
         "gauge",
-        "Position up to which the peer has acknowledged entries.",
+        "WAL position up to which the peer has acknowledged entries.",
     ),
     (
         "hyperbytedb_replicator_peer_gap_end",
         "gauge",
-        "End of the last gap that was reported to the peer.",
+        "WAL position at which the last gap reported to the peer ends.",
     ),
     (
         "hyperbytedb_replicator_peer_clock_offset_seconds",
         "gauge",
-        "The peer's clock minus this node's clock.",
+        "The peer's clock minus this node's clock, in seconds.",
     ),
     (
         "hyperbytedb_replicator_peer_requests_total",
         "counter",
-        "Requests with entries sent to the peer.",
+        "Replication requests sent to the peer.",
     ),
     (
         "hyperbytedb_replicator_peer_entries_total",
         "counter",
-        "Entries stored by the peer.",
+        "WAL entries replicated to the peer.",
     ),
     (
         "hyperbytedb_replicator_peer_bytes_total",
         "counter",
-        "Bytes of request bodies sent to the peer.",
+        "Bytes of replication request bodies sent to the peer.",
     ),
     (
         "hyperbytedb_replicator_peer_failures_total",
         "counter",
-        "Failed requests to the peer.",
+        "Failed replication requests to the peer.",
     ),
     (
         "hyperbytedb_replicator_peer_refusals_total",
         "counter",
-        "Failed requests that the peer will keep rejecting until an operator intervenes.",
+        "Replication requests that the peer rejected with an error that an operator must fix.",
     ),
 ];
 
@@ -207,7 +207,8 @@ pub fn answer(node: &Node, path: &str) -> Response<Full<Bytes>> {
 /// The response to a request for metrics without valid credentials.
 #[must_use]
 pub fn ask_who() -> Response<Full<Bytes>> {
-    let text = "the metrics are for users of the database (metrics.require_auth)\n";
+    let text =
+        "authentication as a database user is required to read metrics (metrics.require_auth)\n";
     let mut response = respond(StatusCode::UNAUTHORIZED, "text/plain", text.into());
     let basic = hyper::header::HeaderValue::from_static("Basic realm=\"HyperbyteDB\"");
     response

@@ -79,7 +79,7 @@ impl Peer for PeerService {
         request: Request<HelloRequest>,
     ) -> Result<Response<HelloResponse>, Status> {
         let received_at_ns = self.node.wall.ns();
-        let malformed = || ClusterError::new(ErrorCode::Malformed, "a Hello without sender");
+        let malformed = || ClusterError::new(ErrorCode::Malformed, "the heartbeat has no sender");
         let other = request.into_inner().me.ok_or_else(malformed)?;
         other.check()?;
         let verdict = judge(&self.node, &other);
@@ -138,9 +138,9 @@ impl Peer for PeerService {
         let malformed = |message: &str| ClusterError::new(ErrorCode::Malformed, message);
         let first = chunks.message().await?;
         let header = first.and_then(|chunk| chunk.header);
-        let header = header.ok_or_else(|| malformed("a snapshot without header"))?;
+        let header = header.ok_or_else(|| malformed("the snapshot has no header"))?;
         if header.bytes > SNAPSHOT_BYTES_MAX {
-            return Err(malformed("a snapshot above 1 GiB").into());
+            return Err(malformed("the snapshot exceeds 1 GiB").into());
         }
         let raft = self.raft_for(header.sender.as_ref(), header.to_raft_id)?;
         let mut data = Vec::new();
@@ -152,7 +152,7 @@ impl Peer for PeerService {
             }
         }
         if data.len() as u64 != header.bytes {
-            return Err(malformed("a snapshot is not as long as its header says").into());
+            return Err(malformed("the snapshot size does not match its header").into());
         }
         let (vote, meta) = decode(&header.payload)?;
         let snapshot = Snapshot {
@@ -169,7 +169,7 @@ impl Peer for PeerService {
     ) -> Result<Response<PeerProposeResponse>, Status> {
         let message = request.into_inner();
         let raft = self.leading(message.sender.as_ref())?;
-        let malformed = || ClusterError::new(ErrorCode::Malformed, "no proposal");
+        let malformed = || ClusterError::new(ErrorCode::Malformed, "the request has no proposal");
         let request = message.request.ok_or_else(malformed)?;
         request.check()?;
         let of = message.sender.map(|sender| sender.cluster_addr);
@@ -194,7 +194,11 @@ impl Peer for PeerService {
         _request: Request<PeerChangeMembersRequest>,
     ) -> Result<Response<PeerChangeMembersResponse>, Status> {
         // Any node can propose the change, because the list of members is part of the schema.
-        Err(ClusterError::new(ErrorCode::Protocol, "ask the database of any node").into())
+        Err(ClusterError::new(
+            ErrorCode::Protocol,
+            "send membership changes to a node's database",
+        )
+        .into())
     }
 
     async fn campaign(
@@ -234,15 +238,15 @@ impl PeerService {
         let (sender, request) = parts(request.into_inner());
         self.known(sender.as_ref())?;
         if !self.node.is_of_cluster(sender.as_ref()) {
-            let message = "data is for nodes of one cluster alone";
+            let message = "data is served only to nodes of the same cluster";
             return Err(ClusterError::new(ErrorCode::NotReady, message));
         }
-        request.ok_or_else(|| ClusterError::new(ErrorCode::Malformed, "nothing is asked"))
+        request.ok_or_else(|| ClusterError::new(ErrorCode::Malformed, "the request is empty"))
     }
 
-    /// Refuses nodes with which this node does not communicate.
+    /// Rejects nodes with which this node does not communicate.
     fn known(&self, sender: Option<&Sender>) -> Result<(), ClusterError> {
-        let malformed = || ClusterError::new(ErrorCode::Malformed, "a message without sender");
+        let malformed = || ClusterError::new(ErrorCode::Malformed, "the message has no sender");
         let sender = sender.ok_or_else(malformed)?;
         sender.check()?;
         let own = self.node.cluster_id();
@@ -257,7 +261,7 @@ impl PeerService {
         });
         if is_other || sender.node_id == self.node.config.cluster.node_id {
             let message = format!(
-                "{} says it is node {}: another one is",
+                "{} claims node id {}, which belongs to another node",
                 sender.cluster_addr, sender.node_id
             );
             return Err(ClusterError::new(ErrorCode::SameNodeId, message));
@@ -297,12 +301,15 @@ impl PeerService {
             true => Ok(raft),
             false => Err(ClusterError::new(
                 ErrorCode::WrongTarget,
-                format!("{} is {own:016x}, not {target:016x}", self.node.address()),
+                format!(
+                    "{} has Raft id {own:016x}, not {target:016x}",
+                    self.node.address()
+                ),
             )),
         }
     }
 
-    /// Refuses a copy of a member's disk, because it could vote a second time.
+    /// Rejects a copy of a member's disk, because it could vote a second time.
     fn check_place(&self, sender: Option<&Sender>) -> Result<(), ClusterError> {
         let Some(sender) = sender else {
             return Ok(());
@@ -313,7 +320,7 @@ impl PeerService {
             Some(place) => Err(ClusterError::new(
                 ErrorCode::SameNodeId,
                 format!(
-                    "{} takes part in Raft as {place}: its directory is a copy, or its address has changed",
+                    "{} uses the Raft id of {place}: its directory is a copy, or its address has changed",
                     sender.cluster_addr
                 ),
             )),
@@ -326,7 +333,7 @@ impl PeerService {
             true => self.raft(),
             false => Err(ClusterError::new(
                 ErrorCode::NotLeader,
-                format!("{} does not lead", self.node.address()),
+                format!("{} is not the leader", self.node.address()),
             )),
         }
     }

@@ -79,11 +79,11 @@ pub struct Model {
     db: Arc<AtomicU64>,
     pub disk: Arc<Mutex<Disk>>,
     pub progress: Arc<Mutex<ProgressUpdate>>,
-    /// The status with which `/write` refuses requests; 0 if it accepts them.
+    /// The status with which `/write` rejects requests; 0 if it accepts them.
     pub refuses: Arc<AtomicU16>,
     pub requests: Arc<AtomicU64>,
     grown: watch::Sender<u64>,
-    /// With a witness, the model reports gaps and closes them.
+    /// With an observer, the model reports gaps and closes them.
     pub witness: Option<Arc<Witness>>,
     /// Acknowledges every fourth request without storing its entries.
     pub forgets: bool,
@@ -321,12 +321,12 @@ impl Model {
             let held = agreed.entry(at.index).or_insert_with(|| told.clone());
             assert_eq!(
                 *held, told,
-                "node {} applies another entry {}",
+                "node {} applied a different entry at index {}",
                 self.node_id, at.index
             );
         }
         let expected = disk.applied.map_or(1, |applied| applied.index + 1);
-        assert_eq!(at.index, expected, "entries come one after the other");
+        assert_eq!(at.index, expected, "entry indexes are consecutive");
         disk.applied = Some(at);
         let repeated = disk.results.iter().find(|(id, _)| *id == entry.request_id);
         if let Some((_, result)) = repeated
@@ -377,7 +377,7 @@ impl Model {
                 }
                 ChangeKind::CreateDatabase(created) if disk.changes.contains(&created.name) => {
                     result.code = ErrorCode::SchemaRefused.text().to_string();
-                    result.message = "it exists".into();
+                    result.message = "database already exists".into();
                 }
                 ChangeKind::CreateDatabase(created) => disk.changes.push(created.name),
                 other => disk.changes.push(format!("{other:?}")),
@@ -660,7 +660,7 @@ impl Database for Service {
         let chunk = request.into_inner();
         let mut disk = self.0.disk.lock();
         if chunk.purged_below < disk.points.purged_below {
-            let message = "a delete that may hide them is forgotten";
+            let message = "a tombstone that may cover these rows was purged";
             return Err(ClusterError::new(ErrorCode::NotReady, message).into());
         }
         let mut rows = 0;
@@ -677,7 +677,7 @@ impl Database for Service {
         request: Request<CloseGapsRequest>,
     ) -> Result<Response<CloseGapsResponse>, Status> {
         if self.0.witness.is_none() {
-            // The gaps stay, because tests without a witness check them afterwards.
+            // The gaps stay, because tests without an observer check them afterwards.
             return Err(Status::unimplemented("gaps stay"));
         }
         let mut disk = self.0.disk.lock();
@@ -715,7 +715,7 @@ impl Database for Service {
     ) -> Result<Response<Self::FollowStream>, Status> {
         let request = request.into_inner();
         if request.log_id != self.0.log_id() {
-            return Err(ClusterError::new(ErrorCode::OtherLog, "another log").into());
+            return Err(ClusterError::new(ErrorCode::OtherLog, "WAL id mismatch").into());
         }
         let (items, receiver) = mpsc::channel(4);
         let model = self.0.clone();

@@ -23,7 +23,10 @@ pub use database::{Model, ModelDatabase};
 pub async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
     let began = Instant::now();
     while !holds() {
-        assert!(began.elapsed() < Duration::from_secs(40), "never: {what}");
+        assert!(
+            began.elapsed() < Duration::from_secs(40),
+            "timed out waiting until: {what}"
+        );
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }

@@ -1,4 +1,4 @@
-//! Points that follow the rule of all nodes: the newest value of a place wins, the larger one of two equally new values
+//! Points that follow the rule of all nodes: the newest value of a key wins, the larger one of two equally new values
 //! wins, and a delete hides older values.
 
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use proto::v1::{Cell, Cells, DigestScope};
 const MARK: &[u8] = b"points";
 const BYTES: usize = 3 + 8 + 8;
 
-/// The place of a value.
+/// The key of a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Place {
     pub series: u8,

@@ -28,7 +28,7 @@ use crate::common::database::Witness;
 use crate::common::points::{Law, Place, Written};
 use crate::common::{Model, ModelDatabase};
 
-/// There are few places, so that nodes write to the same ones.
+/// There are few keys, so that nodes write to the same ones.
 const SERIES: u64 = 4;
 const HOURS: u64 = 5;
 const FIELDS: u64 = 2;
@@ -264,7 +264,7 @@ impl Machine {
         let mut points: Vec<(Place, u64)> = (0..count)
             .map(|_| (place(), self.dice.below(1000)))
             .collect();
-        // A batch has only one value per place.
+        // A batch has only one value per key.
         points.sort_unstable();
         points.dedup_by_key(|(place, _)| *place);
         let (position, written) = self.model.write_points(&points);

@@ -220,7 +220,9 @@ impl Cluster {
     pub fn difference(&self) -> Option<String> {
         if let Some(order) = &*self.told.order.lock() {
             let index = order.index + 1;
-            return Some(format!("node {index} has not gone and come again"));
+            return Some(format!(
+                "node {index} has not been removed and re-added yet"
+            ));
         }
         let points = points::difference(&self.machines);
         let difference = points.or_else(|| schema::difference(&self.machines, &self.told));
@@ -245,7 +247,7 @@ impl Cluster {
         let deletes = self.told.witness.deletes.lock().len() / NODES;
         let purged = self.machines[0].model.disk.lock().points.purged_below > 0;
         format!(
-            "{entries} entries, {made} of {tried} changes, {deletes} deletes, some forgotten: {purged}, a \
+            "{entries} entries, {made} of {tried} changes, {deletes} deletes, tombstones purged: {purged}, \
              disk lost: {}",
             self.has_lost
         )

@@ -176,7 +176,7 @@ impl Drop for Containers {
         }
         let stopped = script(&["stop", self.place()]).status();
         if !stopped.is_ok_and(|status| status.success()) {
-            eprintln!("the engine in {} is still there", self.place());
+            eprintln!("the engine in {} is still running", self.place());
         }
     }
 }

@@ -251,7 +251,7 @@ impl Services for Processes {
     }
 
     fn restart(&mut self, service: &str) {
-        assert!(self.end(service), "{service} did not end well");
+        assert!(self.end(service), "{service} did not exit successfully");
         self.start_one(service);
     }
 
@@ -263,7 +263,7 @@ impl Services for Processes {
     fn stop(&mut self) {
         let names: Vec<String> = self.running.keys().cloned().collect();
         for name in names {
-            assert!(self.end(&name), "{name} did not end well");
+            assert!(self.end(&name), "{name} did not exit successfully");
         }
     }
 

@@ -234,7 +234,7 @@ fn random_statements_have_one_answer_by_both_executors() {
         );
         answered += usize::from(answer["results"][0].get("series").is_some());
     }
-    assert!(answered > 120, "only {answered} statements had an answer");
+    assert!(answered > 120, "only {answered} statements returned rows");
 }
 
 #[test]

@@ -208,7 +208,7 @@ fn integers_are_stored_as_floats_where_a_field_has_floats_if_that_is_wanted() {
     client.run("CREATE DATABASE d");
     stored(client, "m v=1.5 1600000000000000000");
     stored(client, "m v=42i 1600000000000000001");
-    // The field is one of floats in other shard groups, too, and in a request that brings both.
+    // The field is also a float in other shard groups, and in a request that contains both types.
     stored(client, "m v=7i 1610000000000000000");
     stored(client, "m v=0.5 1610000000000000001");
     stored(client, "n v=1i 1\nn v=2.5 2");

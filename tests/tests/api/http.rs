@@ -234,7 +234,7 @@ fn bodies_may_be_compressed_and_chunked() {
     assert_eq!(reply.status, 400, "{}", reply.text());
 }
 
-/// A client that sends everything before it reads must still receive the reason for the refusal, and can reuse the
+/// A client that sends everything before it reads must still receive the reason for the rejection, and can reuse the
 /// connection.
 #[test]
 fn a_refusal_waits_for_the_body() {

@@ -81,8 +81,6 @@ fn a_compressed_body_has_a_limit_of_its_own() {
 const ROWS: u32 = 200_000;
 const TEXT: usize = 150;
 
-/// The timeout of a query does not include the time that its client needs to read, with either executor. The response
-/// is larger than the buffers between node and client.
 /// As in InfluxDB 1.13, whose setting `skip-field-size-validation` is `write.max_string_bytes` here.
 #[test]
 fn strings_have_a_maximum_length() {
@@ -111,6 +109,8 @@ fn strings_have_a_maximum_length() {
     }
 }
 
+/// The timeout of a query does not include the time that its client needs to read, with either executor. The response
+/// is larger than the buffers between node and client.
 #[test]
 fn the_time_of_a_query_is_not_that_of_its_reader() {
     for executor in ["direct", "clickhouse"] {

@@ -18,7 +18,7 @@ fn get(target: &[u8]) -> Vec<u8> {
     [b"GET ", target, b" HTTP/1.1\r\nHost: test\r\n\r\n"].concat()
 }
 
-/// Checks that a refusal is JSON with the usual headers.
+/// Checks that a rejection is JSON with the usual headers.
 fn check_refusal(reply: &RawReply, status: u16, what: &str) {
     assert_eq!(reply.status, status, "{what}: {reply:?}");
     let body: Value = serde_json::from_str(&reply.body)

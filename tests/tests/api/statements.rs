@@ -157,7 +157,7 @@ fn slow_statements_are_logged_without_their_literals() {
     assert!(!line.contains("'a'") && !line.contains("300000s"), "{line}");
 }
 
-/// Every statement that contains a password, both valid and damaged.
+/// Every statement that contains a password, both valid and malformed.
 const SECRETS: &[&str] = &[
     "CREATE USER u1 WITH PASSWORD 'hunter2'",
     "CREATE USER u2 WITH PASSWORD 'hunter2' WITH ALL PRIVILEGES",

@@ -449,7 +449,7 @@ fn a_continuous_query_gets_no_further_than_its_owner() {
     create("both", "allowed");
     // Write current points until an interval of one second with points has ended.
     wait::until(
-        "the query that may has run",
+        "the authorized query has run",
         Duration::from_secs(30),
         || {
             let headers = [("Authorization", basic("both"))];

@@ -112,18 +112,18 @@ fn files_that_cannot_be_used_are_named_at_the_start() {
     let cases = [
         (&missing, &good.key, "missing.pem: No such file"),
         (&good.certificate, &missing, "missing.pem: No such file"),
-        (&empty, &good.key, "empty.pem: holds no certificate"),
-        (&good.certificate, &empty, "empty.pem: holds no private key"),
+        (&empty, &good.key, "empty.pem: no certificate found"),
+        (&good.certificate, &empty, "empty.pem: no private key found"),
         (&garbage, &good.key, "garbage.pem: "),
         (
             &good.certificate,
             &other,
-            "other.key does not fit the certificate",
+            "other.key does not match the certificate",
         ),
         (
             &good.certificate,
             &good.certificate,
-            "good.pem: holds no private key",
+            "good.pem: no private key found",
         ),
     ];
     for (certificate, key, expected) in cases {
@@ -142,7 +142,7 @@ fn files_that_cannot_be_used_are_named_at_the_start() {
     sandbox.set("server", "tls_client_ca_path", &quoted(&empty));
     let ended = sandbox.run_to_end();
     assert!(
-        ended.output.contains("empty.pem: holds no certificate"),
+        ended.output.contains("empty.pem: no certificate found"),
         "{}",
         ended.output
     );
@@ -226,7 +226,7 @@ fn new_certificates_come_into_force_and_no_request_fails() {
         wait::until("told of the bad pair", CHANGE_LIMIT, || {
             let log = sandbox.log();
             log[offset..]
-                .contains("does not fit the certificate")
+                .contains("does not match the certificate")
                 .then_some(())
         });
         is_shown(&third).expect("the third certificate still");
@@ -261,7 +261,7 @@ fn clients_may_show_a_certificate_and_need_not() {
     let believed = || {
         sandbox
             .log()
-            .matches("showed a certificate that is believed")
+            .matches("presented a trusted certificate")
             .count()
     };
     assert_eq!(ping(None).unwrap(), 204);

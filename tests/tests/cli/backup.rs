@@ -214,7 +214,7 @@ fn a_backup_in_a_bucket_makes_a_node_that_answers_alike() {
         assert!(first["files_copied"].as_u64() > Some(0));
         assert_eq!(second["files_copied"], 0);
         let verified = succeed(&sandbox, &["backup", "verify", to, "--config", &config]);
-        assert!(verified.contains("as they were written"), "{verified}");
+        assert!(verified.contains("all checksums match"), "{verified}");
         // Only the newest backup is kept.
         let keep = [&take[..], &["--keep", "1"]].concat();
         let last: Value = serde_json::from_str(&succeed(&sandbox, &keep)).unwrap();

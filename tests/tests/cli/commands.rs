@@ -58,8 +58,14 @@ fn commands_accept_policy_and_address_without_scheme() {
     assert!(run(&[&count[..], &["--retention-policy", "r"]].concat()).contains(",14404"));
     let compact = ["compact", "--wait", "--database", "d", "--rp"];
     let compact = |policy| command(&[&compact[..], &[policy]].concat());
-    assert_eq!(tools::run(&mut compact("autogen")), "merged: 0 files\n");
-    assert_ne!(tools::run(&mut compact("r")), "merged: 0 files\n");
+    assert_eq!(
+        tools::run(&mut compact("autogen")),
+        "compaction complete: 0 files\n"
+    );
+    assert_ne!(
+        tools::run(&mut compact("r")),
+        "compaction complete: 0 files\n"
+    );
     assert_eq!(compact("misspelt").output().unwrap().status.code(), Some(1));
 }
 
@@ -268,7 +274,7 @@ fn directories_of_a_running_node_are_refused_with_its_cause() {
     let second = sandbox.run_to_end();
     assert!(!second.status.success());
     assert!(
-        second.output.contains("a node runs in"),
+        second.output.contains("a node is running in"),
         "{}",
         second.output
     );

@@ -10,7 +10,7 @@ use process_tests::client::encode;
 use process_tests::{Client, InfluxDb, Node, Sandbox, tools, wait};
 use serde_json::{Value, json};
 
-/// Points of the last hours, all older than the questions' end.
+/// Points of the last hours, all older than the end of doctor's queries.
 fn fill(server: &Client, now: u64) {
     server.run("CREATE DATABASE telegraf; CREATE DATABASE home WITH DURATION 30d NAME month");
     let lines: String = (10..600)
@@ -102,7 +102,7 @@ fn it_says_whether_one_can_switch() {
     );
 }
 
-/// The requests of every client are in tables, from which users and this test ask a node.
+/// Doctor replays a table of requests for each client, for users as well as for this test.
 #[test]
 fn clients_find_what_they_expect() {
     let sandbox = Sandbox::new();

@@ -250,7 +250,7 @@ fn refused_lines_are_counted_and_named() {
             "line 2001: field type conflict",
             "line 4001: field type conflict",
             "line 4501: unbalanced quotes",
-            "4 lines were refused",
+            "4 lines were rejected",
         ] {
             assert!(said.errors.contains(told), "{told}: {said:?}");
         }
@@ -536,7 +536,7 @@ fn retention_policy_option_applies_to_every_format() {
     for (content, options, reason) in [
         (two_policies.as_str(), ["--rp", "p"], "would merge"),
         ("m v=5 5\n", ["--rp", "absent"], "absent"),
-        ("m v=6 6\n", ["--timezone", "-05:00"], "options for CSV"),
+        ("m v=6 6\n", ["--timezone", "-05:00"], "CSV options"),
     ] {
         let said = place.import(&place.file("refused", content), &options);
         assert!(

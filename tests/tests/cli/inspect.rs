@@ -87,7 +87,10 @@ fn files_are_merged_when_somebody_asks_and_commands_see_it_beside_the_node() {
     assert_eq!(debt(client), 9, "it has no points of those times");
     let url = ["compact", "--db", "db", "--wait", "--url", node.url()];
     let (status, text) = run(&sandbox, &url);
-    assert_eq!((status, text.as_str()), (Some(0), "merged: 3 files\n"));
+    assert_eq!(
+        (status, text.as_str()),
+        (Some(0), "compaction complete: 3 files\n")
+    );
     assert_eq!(debt(client), 0);
     assert_eq!(slots(&json_of(&sandbox, "catalog")), [1, 1, 1]);
     assert_eq!(client.rows("db", "SELECT sum(v), count(v) FROM m"), answer);

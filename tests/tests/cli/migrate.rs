@@ -1,4 +1,4 @@
-//! Brings everything of a real InfluxDB along: from its files, from backups, and while it runs.
+//! Migrates everything from a real InfluxDB: from its files, from backups, and while it runs.
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -229,7 +229,7 @@ fn passwords_stay_and_queries_wait_for_the_end() {
 fn what_is_missing_or_damaged_is_named() {
     let old = InfluxDb::start().unwrap();
     fill(old.client());
-    // A second start writes the log to files.
+    // A second start writes the WAL to files.
     let files = old.stop();
     let new = New::start();
     let said = new.migrate("run", path(files.path()));

@@ -78,7 +78,7 @@ fn the_administration_page_lists_and_changes() {
     }
     let policies = ask(client, "", "SHOW RETENTION POLICIES ON \"my db\"");
     let values = &policies[0]["series"][0]["values"];
-    // Chronograf knows these by their places.
+    // Chronograf reads these columns by position.
     let known = values[1].as_array().map(|row| &row[..5]);
     let wanted = json!(["week", "336h0m0s", "24h0m0s", 1, true]);
     assert_eq!(known, wanted.as_array().map(Vec::as_slice));

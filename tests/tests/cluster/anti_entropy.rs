@@ -262,7 +262,7 @@ fn a_lost_file_and_a_flipped_bit_are_found_and_mended() {
     }
 }
 
-/// Tombstones are purged once all nodes have the older data, and the deleted points stay away.
+/// Tombstones are purged once all nodes have the older data, and the deleted points do not reappear.
 #[test]
 fn deletes_are_forgotten_everywhere_and_nothing_comes_back() {
     let mut cluster = eager(3).started();

@@ -92,7 +92,7 @@ fn a_wrong_name_is_refused_and_nothing_is_dropped() {
     assert!(client.rows("d", "SHOW MEASUREMENTS").is_empty());
 }
 
-/// A node that is away neither keeps the field nor brings it back with what it was given meanwhile.
+/// A disconnected node neither keeps the field nor restores it through the writes that it received meanwhile.
 #[test]
 fn a_node_that_is_away_does_not_bring_a_dropped_field_back() {
     let mut cluster = Cluster::new(3);

@@ -98,18 +98,18 @@ fn fault(random: &mut Random, cluster: &mut Cluster, links: &Links, clocks: &[Cl
                     std::thread::sleep(Duration::from_millis(random.between(1_000, 4_000)));
                 }
             }
-            format!("a process of {at} stood still")
+            format!("a process of {at} was paused")
         }
         4 => {
             links.cut(at, other);
-            format!("{other} does not hear {at}")
+            format!("{other} receives nothing from {at}")
         }
         5 => {
             for other in (0..NODES).filter(|other| *other != at) {
                 links.cut(at, other);
                 links.cut(other, at);
             }
-            format!("{at} is alone")
+            format!("{at} is isolated")
         }
         6 => {
             for proxy in links.between(at, other) {
@@ -125,7 +125,7 @@ fn fault(random: &mut Random, cluster: &mut Cluster, links: &Links, clocks: &[Cl
             for (.., proxy) in &links.0 {
                 proxy.set(way, way);
             }
-            "all are as far from each other as continents".to_string()
+            "all links have intercontinental latency".to_string()
         }
         8 => {
             let seconds = [-3_600, -5, 0, 5, 3_600][random.below(5)];
@@ -140,7 +140,7 @@ fn fault(random: &mut Random, cluster: &mut Cluster, links: &Links, clocks: &[Cl
         }
         _ => {
             links.heal();
-            "the network is well".to_string()
+            "the network is healed".to_string()
         }
     }
 }

@@ -50,7 +50,7 @@ fn a_node_that_ran_alone_brings_its_schema_and_a_second_one_keeps_its_own() {
     cluster.nodes[2].start();
     wait::until("it says why it stays outside", HEAL, || {
         let log = cluster.nodes[2].replicator_log();
-        log.contains("belongs to a cluster already").then_some(())
+        log.contains("already belongs to a cluster").then_some(())
     });
     let third = cluster.client(2);
     assert_eq!(third.rows("d", "SELECT v FROM old").len(), 1);
@@ -102,7 +102,7 @@ fn operate(cluster: &Cluster, at: usize, arguments: &[&str]) -> Output {
 }
 
 fn wait_for_members(cluster: &Cluster, count: usize) {
-    wait::until("so many members", HEAL, || {
+    wait::until("the expected member count", HEAL, || {
         let running = cluster.nodes.iter().filter(|node| node.runs());
         let mut told = running.map(|node| node.replicator_metric("raft_members"));
         told.all(|told| told == Some(count as f64)).then_some(())

@@ -90,7 +90,7 @@ fn import_refuses_only_the_lines_with_an_old_measurement_name() {
     node.client().run("ALTER MEASUREMENT m ON d RENAME TO keep");
     let (status, messages) = import(&sandbox, &node, EXPORT, &[]);
     assert!(
-        status == 3 && messages.contains("1 line was refused"),
+        status == 3 && messages.contains("1 line was rejected"),
         "{status}: {messages}"
     );
     assert_eq!(

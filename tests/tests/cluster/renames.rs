@@ -22,7 +22,7 @@ fn renamed(sandbox: &Sandbox) -> Node {
     node
 }
 
-/// The last column of an answer.
+/// The last column of a result.
 fn column(client: &Client, database: &str, statement: &str) -> Value {
     let rows = client.rows(database, statement).into_iter();
     rows.filter_map(|mut row| row.pop()).collect()
@@ -175,7 +175,7 @@ fn no_answer_ends_early_without_saying_so() {
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d");
-    // More than the buffers of a connection hold, so that the answers wait before they come to m.
+    // More than the buffers of a connection hold, so that the responses block before they reach m.
     let text = "x".repeat(200);
     for part in 0..10 {
         let times = part * 30_000..(part + 1) * 30_000;

@@ -46,12 +46,13 @@ fn what_is_written_to_a_node_is_read_on_all_and_deletes_reach_all() {
     let shown = cluster.nodes[0].sandbox.command(&asked).output().unwrap();
     let shown = String::from_utf8(shown.stdout).unwrap();
     assert_eq!(shown.lines().count(), 5, "{shown}");
-    assert!(shown.ends_with(" leads\n"), "{shown}");
+    assert!(shown.ends_with(" is the leader\n"), "{shown}");
     let watched = [&asked[..], &["--watch", "1"]].concat();
     let mut watching = cluster.nodes[0].sandbox.command(&watched);
     let mut watching = watching.stdout(Stdio::piped()).spawn().unwrap();
     let lines = BufReader::new(watching.stdout.take().unwrap()).lines();
-    let is_told = |line: &io::Result<String>| line.as_ref().is_ok_and(|l| l.ends_with(" leads"));
+    let is_told =
+        |line: &io::Result<String>| line.as_ref().is_ok_and(|l| l.ends_with(" is the leader"));
     assert_eq!(lines.filter(is_told).take(2).count(), 2);
     // Nobody reads the output any more.
     assert!(watching.wait().unwrap().success());
@@ -201,7 +202,7 @@ fn without_its_replicator_a_node_takes_writes_and_changes_no_schema() {
     let told = refused.text();
     assert_eq!(refused.status, 503, "{told}");
     assert!(
-        told.contains("the replicator of this node does not answer"),
+        told.contains("the replicator of this node does not respond"),
         "{told}"
     );
     cluster.client(0).write("d", "m v=1 1");

@@ -109,7 +109,7 @@ fn lost_logs_of_raft_are_told_with_their_remedy() {
     }
     wait::until("the logs name it", HEAL, || {
         let mut nodes = cluster.nodes.iter();
-        let is_told = nodes.all(|node| node.replicator_log().contains("has lost Raft's log"));
+        let is_told = nodes.all(|node| node.replicator_log().contains("has lost its Raft log"));
         is_told.then_some(())
     });
 }

@@ -39,7 +39,7 @@ struct Asked<S> {
 }
 
 impl<S: Services> Asked<S> {
-    /// Starts a profile without any state. Returns how long the cluster took to form.
+    /// Starts a profile without any state. Prints how long the cluster took to form.
     fn begin(services: S, profile: &str, others: &[&str]) -> Self {
         let mut asked = Self {
             services,

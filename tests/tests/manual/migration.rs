@@ -1,4 +1,4 @@
-//! `docs/from-influxdb.md`: the whole way from a running InfluxDB to a node, word for word.
+//! `docs/from-influxdb.md`: the complete migration from a running InfluxDB to a node, exactly as written.
 
 use process_tests::manual::{Bare, page};
 use process_tests::tools;
@@ -54,7 +54,7 @@ fn the_way_from_influxdb_works() {
         })
         .collect();
     assert!(steps.len() >= 3, "{steps:#?}");
-    // Points that come after the first step are copied, or brought by the last one.
+    // Points that come after the first step are copied, or migrated by the last one.
     let (first, rest) = steps.split_at(1);
     let later = "old '/write?db=telegraf' --data-binary 'm v=1 1000'";
     let script = [PREPARE, &first.concat(), later, &rest.concat(), ASK].join("\n");

@@ -1,4 +1,4 @@
-//! A broken environment: damaged and missing files, a full disk, unusable directories, an invalid configuration. Each
+//! A broken environment: corrupt and missing files, a full disk, unusable directories, an invalid configuration. Each
 //! must cause a clear error that names the problem, and affect nothing else.
 
 use std::fs::{self, OpenOptions};
@@ -91,8 +91,8 @@ fn a_damaged_file_is_named_and_harms_no_other() {
     let client = node.client();
     for (name, path) in &damaged {
         let file_name = path.file_name().unwrap().to_string_lossy();
-        // Every way to read the damaged file: raw points, an aggregate over everything, a single series, and the
-        // damaged file alone.
+        // Every way to read the corrupt file: raw points, an aggregate over everything, a single series, and the
+        // corrupt file alone.
         for statement in [
             format!("SELECT v, w FROM {name}"),
             format!("SELECT mean(w) FROM {name}"),
@@ -119,7 +119,7 @@ fn a_damaged_file_is_named_and_harms_no_other() {
         "{}",
         health.text()
     );
-    // New points of a measurement with damaged files go to new files.
+    // New points of a measurement with corrupt files go to new files.
     client.write("db", "cut,host=h1 v=1 1700000000000000000");
     let after = "SELECT v FROM cut WHERE time > '2023-01-01'";
     assert_eq!(client.rows("db", after).len(), 1);
@@ -147,7 +147,7 @@ fn count(node: &Node) -> u64 {
     rows.first().and_then(|row| row[1].as_u64()).unwrap_or(0)
 }
 
-/// Writes until a batch is refused. Returns the number of accepted batches and the refusal.
+/// Writes until a batch is rejected. Returns the number of accepted batches, the status and the error.
 fn write_until_refused(client: &Client, from: u32) -> (u32, u16, String) {
     for number in from..from + 5_000 {
         let reply = client

@@ -260,7 +260,8 @@ fn nothing_waits_for_a_bucket_that_is_away() {
     }
     wait::until("the bucket's absence", LIMIT, || {
         let text = health().text();
-        text.contains("files stay on this disk alone").then_some(())
+        text.contains("files are not being mirrored to S3")
+            .then_some(())
     });
     assert_eq!(health().status, 200);
     let rows = node.client().rows("d", "SELECT count(v) FROM m");

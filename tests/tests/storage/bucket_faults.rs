@@ -57,7 +57,7 @@ fn answered(client: &Client) -> Option<Vec<[u64; 2]>> {
     Some(series.iter().map(numbers).collect())
 }
 
-/// Waits until the bucket contains exactly the files of the node, undamaged.
+/// Waits until the bucket contains exactly the files of the node, without corruption.
 fn settle(place: &Sandbox, node: &Node) {
     let config = place.write_config().display().to_string();
     let asked = ["inspect", "bucket", "--read", "--json", "--config", &config];

@@ -210,7 +210,7 @@ fn acknowledged_points_survive_kill_9() {
     wait::until("unfinished files", Duration::from_secs(30), is_done);
 }
 
-/// The newest file of the WAL's own log, which contains the last writes.
+/// The WAL's newest `.log` file, which contains the last writes.
 fn newest_log(sandbox: &Sandbox) -> PathBuf {
     let logs = files_below(&sandbox.wal_dir(), ".log");
     let number = |path: &PathBuf| -> u64 {
@@ -224,7 +224,7 @@ fn newest_log(sandbox: &Sandbox) -> PathBuf {
         .expect("a *.log in the directory of the log")
 }
 
-/// Damages the end of a file as a power loss could: truncates it or overwrites it with garbage.
+/// Corrupts the end of a file as a power loss could: truncates it or overwrites it with garbage.
 fn tear(path: &PathBuf, random: &mut Random) -> String {
     let length = fs::metadata(path).expect("the log").len();
     assert!(length > 0, "{} is empty", path.display());

@@ -55,7 +55,7 @@ fn lines(sandbox: &Sandbox) -> Vec<String> {
     text.lines().map(str::to_string).collect()
 }
 
-/// The first line at or after `from` for which `is_meant` returns true.
+/// The first line at or after `from` that matches the predicate.
 fn find(lines: &[String], from: usize, is_meant: impl Fn(&str) -> bool) -> Option<usize> {
     let place = lines[from..].iter().position(|line| is_meant(line))?;
     Some(from + place)
@@ -80,7 +80,7 @@ fn the_log_is_synced_between_a_write_and_its_204() {
     node.client().run("CREATE DATABASE d");
     let wal = sandbox.wal_dir().canonicalize().expect("the log");
     let Some(_strace) = trace(
-        "the_log_is_synced_between_a_write_and_its_204",
+        "wal_is_synced_before_write_is_acknowledged",
         &sandbox,
         &node,
     ) else {
@@ -133,7 +133,7 @@ fn files_and_their_names_are_synced_before_the_catalog_has_them() {
     node.client().run("CREATE DATABASE d");
     let canonical = |name: &str| sandbox.path().join(name).canonicalize().expect(name);
     let (data, meta) = (canonical("data"), canonical("meta"));
-    let test = "files_and_their_names_are_synced_before_the_catalog_has_them";
+    let test = "files_and_directories_are_synced_before_catalog_commit";
     let Some(_strace) = trace(test, &sandbox, &node) else {
         return;
     };

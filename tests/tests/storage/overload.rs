@@ -201,7 +201,7 @@ fn slow_heads_and_idle_connections_are_closed_and_a_slow_body_is_told_why() {
         .unwrap();
     let told = body.reply().unwrap();
     assert!(is_refusal(&told), "{told:?}");
-    assert!(told.body.contains("too slowly"), "{}", told.body);
+    assert!(told.body.contains("timed out reading"), "{}", told.body);
     assert_eq!(told.header("connection"), "close");
     assert_eq!(head.reply().unwrap().status, 408);
     for mut closed in [head, idle, used, body] {

@@ -27,7 +27,7 @@ pub enum BucketError {
         place: String,
         message: String,
     },
-    #[error("reading {place} breaks off: {message}")]
+    #[error("download of {place} was interrupted: {message}")]
     BrokenOff { place: String, message: String },
     #[error("{}: {message}", .path.display())]
     File { path: PathBuf, message: String },
@@ -52,8 +52,8 @@ fn advice(code: &str) -> &'static str {
         "InvalidAccessKeyId" => ": see storage.s3.access_key_id",
         "SignatureDoesNotMatch" => ": see storage.s3.secret_access_key",
         "AccessDenied" | "AllAccessDisabled" => {
-            ": the key needs the right to read, write, list and remove objects there; a rule that wants them encrypted \
-             is met by storage.s3.sse"
+            ": the access key needs permission to read, write, list and delete objects there; if the bucket policy \
+             requires encryption, set storage.s3.sse"
         }
         "PermanentRedirect" | "AuthorizationHeaderMalformed" => ": see storage.s3.region",
         CLOCK => ": the clock of this machine is wrong",

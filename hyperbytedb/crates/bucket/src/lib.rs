@@ -215,7 +215,7 @@ impl Bucket {
             true => Ok(part),
             false => Err(BucketError::BrokenOff {
                 place: self.place(key),
-                message: format!("{} bytes came of {length}", part.len()),
+                message: format!("received {} of {length} bytes", part.len()),
             }),
         }
     }
@@ -230,7 +230,10 @@ impl Bucket {
             Ok(next) => next
                 .transpose()
                 .map_err(|error| broken_off(error.to_string())),
-            Err(_) => Err(broken_off(format!("nothing came for {:?}", self.silence))),
+            Err(_) => Err(broken_off(format!(
+                "no data received for {:?}",
+                self.silence
+            ))),
         }
     }
 
@@ -271,7 +274,8 @@ impl Bucket {
         Box::pin(async move {
             let request = self.client.get_bucket_versioning().bucket(&self.bucket);
             let found = request.send().await;
-            let found = found.map_err(|error| failed("look at", self.place(""), error))?;
+            let found = found
+                .map_err(|error| failed("read the versioning status of", self.place(""), error))?;
             Ok(found.status() == Some(&BucketVersioningStatus::Enabled))
         })
     }
@@ -285,7 +289,7 @@ impl Bucket {
             let request = self.client.delete_object().bucket(&self.bucket);
             match request.key(self.key(key)).send().await {
                 Ok(_) => Ok(()),
-                // Google's answer for a missing object.
+                // Google Cloud Storage returns this for a missing object.
                 Err(error) if error.code() == Some("NoSuchKey") => Ok(()),
                 Err(error) => Err(failed("remove", self.place(key), error)),
             }

@@ -41,7 +41,7 @@ pub(crate) struct Stream<'a> {
 
 impl Connection {
     /// # Errors
-    /// When the library is missing or refuses the connection.
+    /// When the library is missing or rejects the connection.
     pub fn open(settings: &[&str]) -> Result<Self, ChdbError> {
         let functions = load()?;
         let arguments: Vec<CString> = std::iter::once(&"clickhouse")
@@ -49,11 +49,11 @@ impl Connection {
             .map(|text| c_string(text))
             .collect::<Result<_, _>>()?;
         let pointers: Vec<_> = arguments.iter().map(|text| text.as_ptr()).collect();
-        // SAFETY: the library reads this many texts, and only during the call.
+        // SAFETY: the library reads this many strings, and only during the call.
         let place = unsafe { (functions.chdb_connect)(pointers.len() as c_int, pointers.as_ptr()) };
-        // SAFETY: if the place is not null it contains a handle, which is null if there is no connection.
+        // SAFETY: a non-null pointer points to a handle, which is null if there is no connection.
         if place.is_null() || unsafe { *place }.is_null() {
-            return Err(ChdbError::Start("it gives no connection".to_string()));
+            return Err(ChdbError::Start("could not open a connection".to_string()));
         }
         Ok(Self { functions, place })
     }
@@ -66,7 +66,7 @@ impl Connection {
     /// Makes Arrow data available as the table `ArrowStream('name')`.
     ///
     /// # Errors
-    /// When the engine refuses.
+    /// When the engine rejects the table.
     pub fn register(&self, name: &str, reader: TableReader) -> Result<Table, ChdbError> {
         let mut table = Table {
             name: c_string(name)?,
@@ -79,7 +79,7 @@ impl Connection {
         match state {
             SUCCESS => Ok(table),
             _ => Err(ChdbError::Query(format!(
-                "the engine refuses the table {name}"
+                "the embedded engine could not register table {name}"
             ))),
         }
     }
@@ -95,7 +95,7 @@ impl Connection {
     /// Runs a query to its end and returns the batches of its result.
     ///
     /// # Errors
-    /// When the engine refuses, or the query fails.
+    /// When the engine rejects the query, or it fails.
     pub fn query(&self, sql: &str) -> Result<ArrowArrayStreamReader, ChdbError> {
         let mut stream = FFI_ArrowArrayStream::empty();
         // SAFETY: the text is read and the stream filled during the call; null requests the default types.
@@ -115,7 +115,7 @@ impl Connection {
     /// Returns the batches of a result while the query runs.
     ///
     /// # Errors
-    /// When the engine refuses.
+    /// When the engine rejects the query.
     pub fn stream(&self, sql: &str) -> Result<Stream<'_>, ChdbError> {
         // SAFETY: the text is read during the call; null requests the default types.
         let handle = unsafe {
@@ -143,7 +143,9 @@ impl Drop for Connection {
 impl<'a> Answer<'a> {
     fn new(connection: &'a Connection, handle: Handle) -> Result<Self, ChdbError> {
         if handle.is_null() {
-            return Err(ChdbError::Query("the engine gives no result".to_string()));
+            return Err(ChdbError::Query(
+                "the embedded engine returned no result".to_string(),
+            ));
         }
         let answer = Self { connection, handle };
         match answer.error() {
@@ -158,7 +160,7 @@ impl<'a> Answer<'a> {
         if text.is_null() {
             return None;
         }
-        // SAFETY: the library's texts end with a zero, and this one exists as long as the handle.
+        // SAFETY: the library's strings are NUL-terminated, and this one exists as long as the handle.
         let text = unsafe { CStr::from_ptr(text) }.to_string_lossy();
         (!text.is_empty()).then(|| text.into_owned())
     }
@@ -198,7 +200,9 @@ impl Stream<'_> {
         };
         if state != SUCCESS {
             let error = self.answer.error();
-            let error = error.unwrap_or_else(|| "the engine gives no further rows".to_string());
+            let error = error.unwrap_or_else(|| {
+                "could not fetch the next rows from the embedded engine".to_string()
+            });
             return Err(ChdbError::of_text(error));
         }
         if !has_schema(&mut stream) {
@@ -236,5 +240,5 @@ fn has_schema(stream: &mut FFI_ArrowArrayStream) -> bool {
 }
 
 fn c_string(text: &str) -> Result<CString, ChdbError> {
-    CString::new(text).map_err(|_| ChdbError::Query("a zero byte in a name".to_string()))
+    CString::new(text).map_err(|_| ChdbError::Query("name contains a NUL byte".to_string()))
 }

@@ -6,12 +6,12 @@ pub enum ChdbError {
     #[error("the embedded engine did not start: {0}")]
     Start(String),
     /// The query exceeded `max_execution_time`, and the engine stopped it.
-    #[error("the query ran longer than its limit")]
+    #[error("the query exceeded its time limit")]
     Timeout,
     /// The query exceeded `max_memory_usage`, and the engine stopped it.
-    #[error("the query needed more memory than its limit")]
+    #[error("the query exceeded its memory limit")]
     Memory,
-    /// The engine refused the query or failed, with its own message.
+    /// The engine rejected the query or failed, with its own message.
     #[error("{0}")]
     Query(String),
     #[error("the embedded engine has stopped")]

@@ -26,8 +26,8 @@ pub struct Query {
     pub sql: String,
     /// Each table is consumed by its first scan.
     pub tables: Vec<(String, TableReader)>,
-    /// If true, batches are returned while the query runs. This limits memory, and stops the query when its reader
-    /// leaves. Otherwise the whole result is computed first, which is faster for small ones.
+    /// If true, batches are returned while the query runs. This limits memory, and stops the query when its reader is
+    /// dropped. Otherwise the whole result is computed first, which is faster for small ones.
     pub streamed: bool,
     /// Data that the engine may read during the query. It is released when the engine has ended the query, not when all
     /// batches have been read.
@@ -125,8 +125,8 @@ impl Pool {
             let began = Instant::now();
             let workers = Workers::start(self.connections, &self.scratch, &self.load);
             match &workers {
-                Ok(_) => tracing::info!(elapsed = ?began.elapsed(), "the embedded ClickHouse runs"),
-                Err(error) => tracing::warn!(%error, "no embedded ClickHouse"),
+                Ok(_) => tracing::info!(elapsed = ?began.elapsed(), "embedded ClickHouse started"),
+                Err(error) => tracing::warn!(%error, "embedded ClickHouse is unavailable"),
             }
             workers
         });
@@ -174,9 +174,9 @@ impl Workers {
                 .name(format!("chdb-{number}"))
                 .spawn(move || run(&path, &ready, &queue, &load))
                 .map_err(|error| ChdbError::Start(error.to_string()))?;
-            started
-                .recv()
-                .unwrap_or_else(|_| Err(ChdbError::Start("its thread ended".to_string())))?;
+            started.recv().unwrap_or_else(|_| {
+                Err(ChdbError::Start("its worker thread exited".to_string()))
+            })?;
             threads.push(thread);
         }
         Ok(Self { jobs, threads })

@@ -57,7 +57,7 @@ pub(crate) fn run(
         drop(held);
         load.busy.fetch_sub(1, Ordering::Relaxed);
         if let Err(error) = answered {
-            // If the reader has left, the error is not needed either.
+            // If the reader is gone, the error is not needed either.
             let _left = batches.send(Err(error));
         }
     }
@@ -95,7 +95,7 @@ fn answer(
     result
 }
 
-/// Sends batches until there are no more, or the reader has left.
+/// Sends batches until there are no more, or the reader is gone.
 fn send(
     found: impl Iterator<Item = Result<RecordBatch, ChdbError>>,
     batches: &SyncSender<Result<RecordBatch, ChdbError>>,

@@ -1,6 +1,6 @@
 //! The real engine: limits that stop it, Arrow in and out, errors as values.
 
-// A test that cannot go on has failed.
+// A test that cannot continue has failed.
 #![allow(clippy::unwrap_used)]
 
 use std::path::Path;
@@ -62,7 +62,7 @@ fn limits(pool: &Pool) {
     }
 }
 
-/// As over thousands of files.
+/// As long as a query over thousands of files.
 fn long_statements(pool: &Pool) {
     let terms = (0..60_000).map(|number| format!("number = {number}"));
     let terms = terms.collect::<Vec<_>>().join(" OR ");
@@ -105,7 +105,7 @@ fn arrow_tables(pool: &Pool) {
     assert_eq!(times.values(), &[i64::MIN, -1]);
 }
 
-/// As `hyperbytedb files --format clickhouse` has it.
+/// Uses the SQL that `hyperbytedb files --format clickhouse` prints.
 fn files_by_their_names(pool: &Pool, directory: &Path) {
     let root = directory.display();
     for (name, seconds) in [("a%20b", 1), ("c", 5)] {
@@ -138,7 +138,7 @@ fn errors(pool: &Pool) {
 }
 
 fn a_reader_that_leaves_stops_its_query(pool: &Pool) {
-    // As many as there are connections: a query that went on would hold one for ever.
+    // As many as there are connections: a query that kept running would hold one forever.
     for _ in 0..3 {
         let mut batches = pool
             .query(Query {

@@ -52,10 +52,10 @@ pub struct BackupCommand {
     /// Back up only this database, without users
     #[arg(long, visible_alias = "db")]
     database: Option<String>,
-    /// Number of backups of this node, or of this database, to keep there; the oldest are deleted
+    /// Number of backups to retain for this node or database; older ones are deleted
     #[arg(long)]
     keep: Option<usize>,
-    /// Maximum MiB to copy per second; 50 hardly slows down writes on a busy node
+    /// Maximum copy rate in MiB/s; 50 has little impact on the writes of a busy node
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     max_mb_per_sec: Option<u64>,
     /// Print JSON
@@ -93,7 +93,7 @@ pub fn run(command: &BackupCommand, config: Option<&Path>) -> ExitCode {
             Store::open(place, config).and_then(|store| list(&store))
         }
         (None, Some(place)) => Store::open(place, config).and_then(|store| take(command, &store)),
-        (None, None) => Err("--to PLACE is wanted".into()),
+        (None, None) => Err("--to is required".into()),
     })
 }
 
@@ -189,7 +189,7 @@ fn copy(command: &BackupCommand, begun: &Begun, store: &Store) -> Result<(u64, u
         done.iter().for_each(|bytes| progress.add(bytes));
         workers.into_iter().try_for_each(|worker| {
             let ended = worker.join();
-            ended.unwrap_or_else(|_| Err("copying has panicked".into()))
+            ended.unwrap_or_else(|_| Err("a copy thread panicked".into()))
         })
     })?;
     Ok((missing.len() as u64, bytes_missing))
@@ -221,12 +221,12 @@ fn receive(
     }
     // Files of older versions have no checksums.
     if !file.crc32c.is_empty() && sums != file.crc32c {
-        return Err(format!("{}: not as it was written", file.path).into());
+        return Err(format!("{}: checksum mismatch", file.path).into());
     }
     Ok(true)
 }
 
-/// Checks the copy of a file, which has the given name in a directory. Returns a description of the damage.
+/// Checks the copy of a file, which has the given name in a directory. Returns a description of any corruption.
 pub fn damage(directory: &Path, name: &str, file: &FileEntry) -> Result<Option<String>, Failed> {
     let copy = FileEntry {
         path: name.to_string(),
@@ -306,7 +306,7 @@ fn forget(store: &Store, taken: &Manifest, keep: usize) -> Result<(), Failed> {
 fn verify(place: &str, store: &Store) -> Result<(), Failed> {
     let names = names(store)?;
     if names.is_empty() {
-        return Err(format!("{place} has no backup").into());
+        return Err(format!("{place} has no backups").into());
     }
     let (mut seen, mut damaged, mut read_bytes) = (HashSet::new(), 0_u64, 0);
     for name in names {
@@ -328,22 +328,22 @@ fn verify(place: &str, store: &Store) -> Result<(), Failed> {
     match damaged {
         0 => {
             print(&format!(
-                "{files}, {}: as they were written\n",
+                "{files}, {}: all checksums match\n",
                 bytes(read_bytes)
             ));
             Ok(())
         }
-        _ => Err(format!("{damaged} of {files} are damaged").into()),
+        _ => Err(format!("{damaged} of {files} are corrupt").into()),
     }
 }
 
-/// Checks a file in a store and returns a description of the damage.
+/// Checks a file in a store and returns a description of any corruption.
 ///
 /// # Errors
-/// When a bucket does not answer, which does not mean that the file is damaged.
+/// When the bucket is unreachable, which does not mean that the file is corrupt.
 pub fn damage_in(store: &Store, key: &str, file: &FileEntry) -> Result<Option<String>, Failed> {
     match store.look(key, |root, name| damage(root, name, file)) {
-        // A full disk or an unreachable bucket does not mean that the file is damaged.
+        // A full disk or an unreachable bucket does not mean that the file is corrupt.
         Err(error) if error.is::<BucketError>() || error.is::<std::io::Error>() => Err(error),
         Err(error) => Ok(Some(error.to_string())),
         Ok(damage) => Ok(damage),

@@ -16,7 +16,7 @@ use rustix::process::{getegid, geteuid};
 const TRIED: &str = "tried-by-config-check";
 
 /// Tests the directories and certificates in the configuration and, unless `offline` is set, the bucket. Returns one
-/// sentence for each problem. Leaves no traces.
+/// message for each problem. Leaves no files behind.
 #[must_use]
 pub fn tried(config: &Config, offline: bool) -> Vec<String> {
     let storage = &config.storage;
@@ -94,8 +94,8 @@ fn refused(wanted: &Path, there: &Path, found: &Metadata, (user, group): (u32, u
         false => format!("install -d -o {user} -g {group}"),
     };
     format!(
-        "{} belongs to user {owner} (mode {mode:o}), and user {user}, whose process this is, may not write there: \
-         `{mend} {}` changes that, or start it as that user (docker run --user {owner}:{of_group})",
+        "{} belongs to user {owner} (mode {mode:o}), and this process (user {user}) cannot write to it: \
+         run `{mend} {}`, or start the process as the owner (docker run --user {owner}:{of_group})",
         there.display(),
         wanted.display()
     )
@@ -116,7 +116,7 @@ fn write_within(directory: &Path, free_bytes_min: u64) -> Result<(), String> {
     match free > free_bytes_min {
         true => Ok(()),
         false => Err(format!(
-            "{} MiB are free, and writes are refused below storage.disk_min_free_mb = {}",
+            "{} MiB are free, and writes are rejected below storage.disk_min_free_mb = {}",
             free >> 20,
             free_bytes_min >> 20
         )),

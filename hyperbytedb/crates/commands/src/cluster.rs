@@ -45,7 +45,7 @@ enum What {
     },
     /// Hand over leadership before this node is stopped
     Drain,
-    /// Add a node that the others are not configured for, or whose address has changed
+    /// Add a node that is not in the other nodes' configuration, or update a node's address
     AddNode {
         /// The node's `cluster.node_id`
         node_id: u32,
@@ -64,7 +64,7 @@ enum What {
 /// Runs the command and prints its result.
 ///
 /// # Errors
-/// When the node does not answer, or refuses.
+/// When the node is unreachable or rejects the request.
 pub fn run(command: &ClusterCommand) -> Result<(), ConnectionError> {
     let What::Status {
         watch: Some(seconds),
@@ -96,7 +96,7 @@ fn answer(command: &ClusterCommand) -> Result<String, ConnectionError> {
                 true => Some(compare(&command.connection, wait_equal.unwrap_or(0))?),
                 false => None,
             };
-            // Asked last: a comparison may have waited for minutes.
+            // Requested last, because a comparison can take minutes.
             let mut answer = json!({
                 "leader": get("/cluster/leader").unwrap_or(Value::Null),
                 "metrics": get("/cluster/metrics")?,
@@ -264,8 +264,8 @@ fn table(status: &Value) -> String {
     }
     let mut text = aligned(&rows);
     let told = match leader["leader_addr"].as_str() {
-        Some(leader) => format!("{leader} leads\n"),
-        None => "nobody leads: the schema cannot be changed now\n".to_string(),
+        Some(leader) => format!("{leader} is the leader\n"),
+        None => "no leader: schema changes are unavailable\n".to_string(),
     };
     text.push_str(&told);
     for sentence in metrics["degraded"].as_array().into_iter().flatten() {
@@ -317,8 +317,8 @@ mod tests {
             "node  address  state           behind  seconds  hinted  clock, ms\n\
              1     a:1      active (asked)  -       -        -       0\n\
              2     b:1      disconnected    7       1.3      99      3\n\
-             a:1 leads\n! clock: wrong\n"
+             a:1 is the leader\n! clock: wrong\n"
         );
-        assert!(table(&json!({})).contains("nobody leads"));
+        assert!(table(&json!({})).contains("no leader"));
     }
 }

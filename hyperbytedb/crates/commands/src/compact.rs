@@ -17,7 +17,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 
 /// Compact the data files of a running node.
 ///
-/// Files are merged until one is left for each time partition.
+/// Compaction leaves one file for each time partition.
 #[derive(Debug, Clone, Args)]
 pub struct Compact {
     /// Compact only this database
@@ -72,7 +72,7 @@ fn summary(answer: &Value, is_done: bool) -> String {
     };
     let files = count(sum("files"), "file");
     match is_done {
-        true => format!("merged: {files}\n"),
+        true => format!("compaction complete: {files}\n"),
         false => format!(
             "compacting {files}, which will leave about {} fewer\n",
             sum("debt_files")

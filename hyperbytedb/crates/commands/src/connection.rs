@@ -45,7 +45,7 @@ value_parser = parse_database_url
     /// User name, if the node requires authentication
     #[arg(long, global = true)]
     user: Option<String>,
-    /// Password of the user, meant for the environment: other users can see command lines
+    /// Password of the user. Prefer the environment variable: other users can see command lines
     #[arg(
         long,
         global = true,
@@ -89,7 +89,7 @@ pub fn is_access_denied(status: u16) -> bool {
 pub enum ConnectionError {
     #[error("{url} does not answer: {message}")]
     Unreachable { url: String, message: String },
-    /// With the node's message.
+    /// The request was rejected; holds the node's message.
     #[error("{0}")]
     Refused(String),
     /// The data of the nodes differs.
@@ -106,7 +106,7 @@ pub fn encode_parameter(value: &str) -> String {
     url::form_urlencoded::byte_serialize(value.as_bytes()).collect()
 }
 
-/// A response.
+/// An HTTP response whose body has not been read yet.
 pub struct Reply {
     pub status: u16,
     /// The number of seconds after which to retry, if the response contains it.
@@ -157,7 +157,7 @@ impl Session {
         })
     }
 
-    /// Sends a request with headers of its own and waits for the head of the response.
+    /// Sends a request with custom headers and waits for the head of the response.
     ///
     /// # Errors
     /// When the response does not arrive in time.
@@ -197,7 +197,7 @@ impl Session {
     /// to `limit`.
     ///
     /// # Errors
-    /// When the node does not answer in time, or refuses.
+    /// When the node does not respond in time, or rejects the request.
     pub fn query(&mut self, form: String, limit: Duration) -> Result<Vec<u8>, ConnectionError> {
         let kind = "application/x-www-form-urlencoded";
         let reply = self.send(Method::POST, "/query", kind, form.into(), limit)?;
@@ -219,7 +219,7 @@ impl Session {
             let frame = match self.runtime.block_on(next) {
                 Ok(None) => return Ok(()),
                 Ok(Some(frame)) => frame.map_err(|error| self.unreachable(error))?,
-                Err(_) => return Err(self.unreachable("it stopped in the middle of an answer")),
+                Err(_) => return Err(self.unreachable("timed out while reading the response")),
             };
             if let Some(bytes) = frame.data_ref() {
                 take(bytes).map_err(|error| ConnectionError::Refused(error.to_string()))?;
@@ -237,7 +237,7 @@ impl Session {
             whole.extend_from_slice(bytes);
             match whole.len() <= ANSWER_BYTES_MAX {
                 true => Ok(()),
-                false => Err(std::io::Error::other("the answer is too long")),
+                false => Err(std::io::Error::other("the response is too large")),
             }
         })?;
         Ok(whole)
@@ -348,7 +348,7 @@ impl Connection {
     /// Sends a request, with a JSON body if there is one, and returns the JSON response. Waits for up to `limit`.
     ///
     /// # Errors
-    /// When the node does not answer in time, or refuses.
+    /// When the node does not respond in time, or rejects the request.
     pub fn ask(
         &self,
         method: Method,
@@ -389,7 +389,7 @@ impl Connection {
             _ => "a user who has that privilege",
         };
         ConnectionError::Refused(format!(
-            "{server} at {} rejected the request ({status}: {message}); name {user} with {prefix}user, and give the \
+            "{server} at {} rejected the request ({status}: {message}); specify {user} with {prefix}user, and pass the \
              password in {variable} or with {prefix}password-file",
             self.name()
         ))
@@ -452,7 +452,7 @@ impl Connection {
         };
         timeout(http_client::CONNECT_TIMEOUT, opening)
             .await
-            .map_err(|_| "nobody listens there")?
+            .map_err(|_| "connection timed out")?
     }
 
     fn tls(&self) -> Result<Arc<ClientConfig>, TlsError> {

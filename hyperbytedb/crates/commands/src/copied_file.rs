@@ -45,7 +45,7 @@ impl CopiedFile {
     pub fn finish(self) -> io::Result<()> {
         drop(self.ask);
         let synced = self.syncing.join();
-        synced.map_err(|_| io::Error::other("the thread that syncs has panicked"))?
+        synced.map_err(|_| io::Error::other("the fsync thread panicked"))?
     }
 }
 

@@ -1,4 +1,4 @@
-//! Sends writes until the node has decided about them.
+//! Retries writes until the node accepts or rejects them.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -22,8 +22,8 @@ pub struct Answer {
     pub refused: Option<u64>,
 }
 
-/// Repeats a write until there is a definitive response. Repeating points is harmless. `tell` gets the node's reason for
-/// a delay.
+/// Repeats a write until there is a definitive response. Repeating points is harmless. `tell` gets the node's
+/// reason for a delay.
 ///
 /// # Errors
 /// When the node does not answer for a minute, or denies access.

@@ -20,7 +20,7 @@ const CITIES: [(&str, f64); 4] = [
     ("osaka", 16.0),
 ];
 
-/// Write sample data: one point per second for several hosts and cities, and the hour before
+/// Write sample data: an hour of history, then one point per second for several hosts and cities
 #[derive(Debug, Clone, Args)]
 pub struct Demo {
     /// Database to write to, created if needed

@@ -23,16 +23,16 @@ use super::output::{DIFFERENT, Failed, PARTLY, ended, print, print_json};
 use super::server_url::{parse_database_url, parse_grafana_url};
 use servers::{Connected, Here};
 
-/// Compare the query results of an InfluxDB 1.x and a node, and say whether clients can switch.
+/// Compare query results between InfluxDB 1.x and a node, and report whether clients can switch.
 ///
-/// Compares the schema, point counts, the requests of common clients, continuous queries, and optionally your Grafana
-/// dashboards and access log. Nothing is written without --write-test.
+/// Compares the schema, point counts, continuous queries and the responses to requests of common clients. Can also
+/// replay the queries in your Grafana dashboards and access log. Nothing is written without --write-test.
 ///
-/// The exit status is 0 if clients can switch, 5 if results differ, and 3 if no difference was found but queries were
-/// refused or skipped, or there was no data to compare.
+/// Exit status: 0 if clients can switch, 5 if results differ, 3 if the comparison is inconclusive (no differences, but
+/// queries were rejected or skipped, or there was no data).
 #[derive(Debug, Clone, Args)]
 pub struct Doctor {
-    /// URL of the InfluxDB. Without it, the node is only checked against what clients expect
+    /// InfluxDB URL. If omitted, only checks that the node responds as clients expect
     #[arg(long, alias = "against", value_parser = parse_database_url)]
     from: Option<Url>,
     #[command(flatten)]
@@ -43,10 +43,10 @@ pub struct Doctor {
     /// Database to compare; may be repeated (default: all except _internal)
     #[arg(long = "db", visible_alias = "database", value_name = "DATABASE")]
     databases: Vec<String>,
-    /// Count the points of this most recent period
+    /// Time window for comparing point counts, ending now
     #[arg(long, default_value = "24h", value_parser = duration)]
     last: Duration,
-    /// Send only the requests of these clients, such as telegraf,grafana (default: all)
+    /// Clients to simulate, such as telegraf,grafana (default: all)
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Grafana URL; the queries of its dashboards are replayed
@@ -58,7 +58,7 @@ pub struct Doctor {
     /// Exported Grafana dashboards to replay: a JSON file, or a directory with its subdirectories
     #[arg(long)]
     dashboards: Option<PathBuf>,
-    /// InfluxDB access log whose queries are replayed
+    /// InfluxDB access log to replay queries from
     #[arg(long)]
     access_log: Option<PathBuf>,
     /// Also test writes, in a temporary database on both servers
@@ -166,7 +166,7 @@ impl Doctor {
     }
 }
 
-/// A name that no database has.
+/// A random name for the temporary database.
 fn scratch_name() -> String {
     let random = std::hash::BuildHasher::hash_one(&foldhash::fast::RandomState::default(), 0);
     format!("{SCRATCH}{random:016x}")

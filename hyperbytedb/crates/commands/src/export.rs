@@ -24,11 +24,11 @@ const LIMIT: Duration = Duration::from_secs(600);
 
 /// Export the points of a database as line protocol or Parquet.
 ///
-/// Line protocol includes the statements that create the database. `hyperbytedb import` and `influx -import` can read
-/// it.
+/// Line protocol output includes the statements that create the database. `hyperbytedb import` and `influx -import` can
+/// read it.
 ///
 /// Parquet files are written to directories that DuckDB, ClickHouse, Spark and Trino understand
-/// (`db=…/rp=…/measurement=…/date=…`). A repeated export to the same place writes only the days that have changed.
+/// (`db=…/rp=…/measurement=…/date=…`). Exporting to the same location again writes only the changed days.
 #[derive(Debug, Clone, Args)]
 pub struct Export {
     /// Database to export

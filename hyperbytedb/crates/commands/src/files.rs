@@ -16,7 +16,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 
 /// List the data files of a measurement, as JSON or as a statement that reads them.
 ///
-/// The list also says up to which time the files are complete.
+/// The list includes the time up to which the files are complete.
 #[derive(Debug, Clone, Args)]
 pub struct Files {
     /// Database of the measurement
@@ -30,7 +30,7 @@ pub struct Files {
         value_name = "POLICY"
     )]
     retention: Option<String>,
-    /// Measurement to list files of
+    /// Measurement whose files are listed
     #[arg(long)]
     measurement: String,
     /// Start time, inclusive, in RFC 3339 format
@@ -51,7 +51,7 @@ pub struct Files {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Format {
-    /// The list itself
+    /// File list as JSON
     Json,
     /// Statement for DuckDB
     Duckdb,
@@ -102,7 +102,7 @@ pub fn run(files: &Files) -> ExitCode {
     }
     if let Some(until) = listed["exact_until"].as_str() {
         warn(&format!(
-            "points from {until} on are left out, because files do not contain all of them yet. Run \
+            "points from {until} on are omitted, because not all of them are in data files yet. Run \
              `hyperbytedb compact --wait` to write more of them to files, or query the node for the rest"
         ));
     }
@@ -125,7 +125,7 @@ fn optional_columns(listed: &Value) -> impl Iterator<Item = &Value> {
     columns.filter(|column| column["optional"] == true)
 }
 
-/// Two columns that DuckDB takes for one: it tells such names apart only by their order within a file.
+/// Two columns that DuckDB would confuse: it tells such names apart only by their order within a file.
 fn confusable_columns(listed: &Value) -> Option<(&str, &str)> {
     let mut by_lowercase: HashMap<String, Vec<&str>> = HashMap::new();
     let columns = listed["columns"].as_array().into_iter().flatten();
@@ -195,7 +195,7 @@ fn bounds(listed: &Value, asked: &Files) -> Result<Bounds, String> {
     let start = given("start", asked.start.as_ref())?;
     let last = given("end", asked.end.as_ref())?;
     if start.zip(last).is_some_and(|(start, last)| start > last) {
-        return Err("--start: is after --end".to_string());
+        return Err("--start is after --end".to_string());
     }
     let cutoff = told("cutoff").map(|ns| ns.div_euclid(1000) + 1);
     let until = told("exact_until").map(|ns| ns.div_euclid(1000));

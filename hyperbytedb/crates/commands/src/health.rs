@@ -18,7 +18,7 @@ const LIMIT: Duration = Duration::from_secs(4);
 /// Check the health of the configured node
 #[derive(Debug, Clone, Args)]
 pub struct Health {
-    /// Only check that the node answers requests
+    /// Only check that the node responds to requests
     #[arg(long)]
     ready: bool,
     /// URL or HOST:PORT of another node (default: the node of the configuration)

@@ -54,7 +54,7 @@ pub struct Import {
     /// File to import, optionally compressed with gzip (`-` for standard input)
     #[arg(required_unless_present = "path")]
     file: Option<PathBuf>,
-    /// The file, as `influx -import` names it
+    /// File to import, for compatibility with `influx -import`
     #[arg(long, conflicts_with = "file")]
     path: Option<PathBuf>,
     /// No effect: gzip is detected automatically
@@ -63,10 +63,10 @@ pub struct Import {
     /// Unit of numeric timestamps: ns, u, ms, s, m or h (default: ns in line protocol, detected in CSV)
     #[arg(long)]
     precision: Option<String>,
-    /// Database to write to; for an export, instead of the one that the file names
+    /// Database to write to; overrides the database named in an export file
     #[arg(long, short, visible_alias = "db")]
     database: Option<String>,
-    /// Retention policy to write to; for an export, instead of the one that the file names
+    /// Retention policy to write to; overrides the policy named in an export file
     #[arg(long, visible_alias = "rp")]
     retention_policy: Option<String>,
     /// Number of concurrent requests
@@ -95,7 +95,7 @@ pub struct Import {
     csv: CsvArguments,
 }
 
-/// The treatment of statements, and of comments that set the target of lines.
+/// Whether statements and `# CONTEXT-` comments in the file are applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 enum Notes {
     #[default]
@@ -112,7 +112,7 @@ pub struct WriteLines {
     /// Database to write to
     #[arg(long, short, visible_alias = "db")]
     database: String,
-    /// Retention policy to write to (default: that of the database)
+    /// Retention policy to write to (default: the database's default policy)
     #[arg(long, visible_alias = "rp")]
     retention_policy: Option<String>,
     /// Unit of timestamps: ns, u, ms, s, m or h
@@ -146,11 +146,11 @@ impl From<WriteLines> for Import {
 
 fn encoding(name: &str) -> Result<&'static Encoding, String> {
     find_encoding(name).ok_or_else(|| {
-        "there is no such encoding; they are called utf-8, utf-16le, windows-1252, iso-8859-2, shift_jis".to_string()
+        "unknown encoding; valid names include utf-8, utf-16le, windows-1252, iso-8859-2, shift_jis".to_string()
     })
 }
 
-/// The detected format of a file.
+/// A file whose format was detected, ready to be read.
 struct Found<'a> {
     pieces: &'a mut dyn Pieces,
     /// The length of the file in bytes, if known.
@@ -254,7 +254,7 @@ impl Import {
     fn is_csv(&self, input: &Input, text: &Text) -> Result<bool, Failed> {
         let is_csv = match text.format {
             Format::Other(other) => {
-                return Err(input.failed(format!("it is {}: {}", other.name, other.advice)));
+                return Err(input.failed(format!("the input is {}: {}", other.name, other.advice)));
             }
             Format::Csv => true,
             Format::LineProtocol => {
@@ -262,10 +262,10 @@ impl Import {
             }
         };
         if is_csv && self.notes == Notes::Ignored {
-            return Err(input.failed("it is CSV; use `hyperbytedb import`"));
+            return Err(input.failed("the input is CSV; use `hyperbytedb import`"));
         }
         if !is_csv && !self.csv.is_empty() {
-            return Err(input.failed("it looks like line protocol, to which the options for CSV do not apply; add --csv if it is CSV"));
+            return Err(input.failed("the input looks like line protocol, so CSV options do not apply; add --csv if it is CSV"));
         }
         Ok(is_csv)
     }
@@ -297,7 +297,7 @@ impl Import {
         from: Mark,
     ) -> Result<Outcome, Failed> {
         let mut open = OpenOptions::new();
-        // A resumed import keeps the refused lines of the earlier one.
+        // A resumed import keeps the rejected lines of the earlier one.
         open.create(true)
             .write(true)
             .append(self.resume)
@@ -377,7 +377,7 @@ impl Outcome {
         let mut failures = Vec::new();
         if self.refused > 0 {
             let verb = if self.refused == 1 { "was" } else { "were" };
-            failures.push(format!("{} {verb} refused", count(self.refused, "line")));
+            failures.push(format!("{} {verb} rejected", count(self.refused, "line")));
         }
         if self.undone.statements > 0 {
             failures.push(format!(
@@ -387,7 +387,7 @@ impl Outcome {
         }
         if self.was_incomplete {
             failures.push(
-                "lines were refused or statements failed before the import was interrupted"
+                "lines were rejected or statements failed before the import was interrupted"
                     .to_string(),
             );
         }
@@ -405,7 +405,7 @@ impl Outcome {
     }
 }
 
-/// Writes line protocol that does not come from a file. Returns the number of refused lines.
+/// Writes line protocol that does not come from a file. Returns the number of rejected lines.
 ///
 /// # Errors
 /// When the text cannot be read to its end, or the node does not answer for a long time.

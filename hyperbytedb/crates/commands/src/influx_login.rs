@@ -9,7 +9,7 @@ use super::connection::{Connection, ConnectionError};
 /// The credentials for an InfluxDB, and the certificate to trust.
 #[derive(Debug, Clone, Default, Args)]
 pub struct InfluxLogin {
-    /// Name of an administrator of InfluxDB, if it requires authentication. The password comes from INFLUX_PASSWORD or
+    /// InfluxDB admin user, if authentication is enabled. The password is read from INFLUX_PASSWORD or
     /// --from-password-file
     #[arg(
         long,
@@ -58,14 +58,14 @@ mod tests {
         let influxdb = InfluxLogin::default().connection(url).unwrap();
         assert_eq!(
             influxdb.refusal(401, "authorization failed").to_string(),
-            "InfluxDB at http://old:8086/ rejected the request (401: authorization failed); name a user with \
-             --from-user, and give the password in INFLUX_PASSWORD or with --from-password-file"
+            "InfluxDB at http://old:8086/ rejected the request (401: authorization failed); specify a user with \
+             --from-user, and pass the password in INFLUX_PASSWORD or with --from-password-file"
         );
         let node = Connection::to("http://new:8086", None).unwrap();
         assert_eq!(
             node.refusal(403, "requires admin privilege").to_string(),
-            "the node at http://new:8086/ rejected the request (403: requires admin privilege); name a user who has \
-             that privilege with --user, and give the password in HYPERBYTEDB_PASSWORD or with --password-file"
+            "the node at http://new:8086/ rejected the request (403: requires admin privilege); specify a user who has \
+             that privilege with --user, and pass the password in HYPERBYTEDB_PASSWORD or with --password-file"
         );
         assert_eq!(node.refusal(400, "bad").to_string(), "400: bad");
     }

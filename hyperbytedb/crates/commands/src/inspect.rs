@@ -40,7 +40,7 @@ enum What {
     Catalog,
     /// Show the series, rows, time range, size and column encodings of a data file
     Parquet { file: PathBuf },
-    /// List files that the catalog does not know, and files that are missing
+    /// List files that are not in the catalog, and files that are missing
     Orphans,
     /// Check every file against its checksums
     Verify,
@@ -69,7 +69,7 @@ impl Drop for Scratch {
     }
 }
 
-/// Runs the command. Fails if anything is damaged or missing.
+/// Runs the command. Fails if anything is corrupt or missing.
 pub fn run(inspect: &Inspect, config: &Config) -> ExitCode {
     let scratch = Scratch::new();
     let looked = match inspect.what {
@@ -143,7 +143,7 @@ fn verify(inspect: &Inspect, inspector: &Inspector) -> Result<bool, StorageError
     } else {
         let damaged = wrong.len();
         print(&format!(
-            "{}, {}, {damaged} damaged or missing\n",
+            "{}, {}, {damaged} corrupt or missing\n",
             count(files, "file"),
             bytes(read)
         ));
@@ -160,7 +160,7 @@ fn wal_text(wal: &WalReport) -> String {
     let mut text = String::new();
     line!(
         text,
-        "log {}: {} entries, {}",
+        "WAL {}: {} entries, {}",
         wal.log_id,
         wal.entries,
         bytes(wal.bytes)
@@ -168,13 +168,13 @@ fn wal_text(wal: &WalReport) -> String {
     if let (Some(first), Some(last)) = (wal.first, wal.last) {
         line!(
             text,
-            "entries {first} to {last}, in files up to {}",
+            "entries {first} to {last}, flushed up to {}",
             wal.flushed
         );
     }
     line!(
         text,
-        "{} entries are not in files yet",
+        "{} entries are not flushed yet",
         wal.unflushed_entries
     );
     for written in &wal.written_to {
@@ -182,14 +182,14 @@ fn wal_text(wal: &WalReport) -> String {
         let size = bytes(written.bytes);
         line!(
             text,
-            "  {database}.{policy}: {} entries, {} rows, {size}, {} of other nodes",
+            "  {database}.{policy}: {} entries, {} rows, {size}, {} from other nodes",
             written.entries,
             written.rows,
             written.of_others
         );
     }
     for (sequence, message) in &wal.damaged {
-        line!(text, "entry {sequence} is damaged: {message}");
+        line!(text, "entry {sequence} is corrupt: {message}");
     }
     text
 }
@@ -198,7 +198,7 @@ fn catalog_text(catalog: &CatalogReport) -> String {
     let mut text = String::new();
     line!(
         text,
-        "catalog {} with log {}",
+        "catalog {} with WAL {}",
         catalog.db_id,
         catalog.log_id
     );
@@ -236,11 +236,11 @@ fn policy_text(policy: &PolicyReport, text: &mut String) {
         count(usage.rows, "row")
     );
     for (count, what) in [
-        (usage.expired_bytes, "past the policy"),
+        (usage.expired_bytes, "past the retention period"),
         (usage.expiring_bytes, "that expire within a day"),
         (
             usage.deleted_bytes,
-            "in files of which a delete may hide something",
+            "in files that may contain deleted points",
         ),
     ] {
         if count > 0 {
@@ -256,7 +256,7 @@ fn policy_text(policy: &PolicyReport, text: &mut String) {
             measurement.columns
         );
         for slot in &measurement.slots {
-            let expires = slot.expires_ns.map(|at| format!(", expire {}", time(at)));
+            let expires = slot.expires_ns.map(|at| format!(", expires {}", time(at)));
             line!(
                 text,
                 "      {} to {}: {}, {}, {}{}",
@@ -289,7 +289,7 @@ fn deletes_text(database: &DatabaseReport, text: &mut String) {
         };
         line!(
             text,
-            "  delete of {}: {measurements} in {policy}{series}, {} to {}; {} ({}) may hold some of it",
+            "  delete at {}: {measurements} in {policy}{series}, {} to {}; {} ({}) may still contain deleted points",
             time(created.saturating_mul(1_000_000)),
             time(delete.min_time),
             time(delete.max_time),
@@ -315,7 +315,7 @@ fn file_text(file: &FileReport) -> String {
         let (packed, plain) = (bytes(column.bytes), bytes(column.plain_bytes));
         line!(
             text,
-            "  {}: {packed} of {plain}, {encodings}, {}",
+            "  {}: {packed} ({plain} uncompressed), {encodings}, {}",
             column.name,
             column.compression
         );
@@ -342,11 +342,11 @@ fn orphans_text(orphans: &Orphans) -> String {
         line!(text, "orphan: {path}");
     }
     for path in &orphans.aside {
-        line!(text, "kept: {path}");
+        line!(text, "set aside: {path}");
     }
     line!(
         text,
-        "missing: {}; not in the catalog: {} ({}); put aside for three days: {}; too young to tell: {}",
+        "missing: {}; not in the catalog: {} ({}); set aside for three days: {}; too recent to classify: {}",
         orphans.missing.len(),
         orphans.orphans.len(),
         bytes(orphans.bytes),

@@ -1,7 +1,7 @@
 //! `hyperbytedb migrate` and `hyperbytedb shadow`: copy an InfluxDB 1.x to a node, and verify the result.
 //!
 //! Both are clients of a running node, so limits, back-pressure and replication apply as to every write. The node keeps
-//! the state of the migration and stores the copied data below everything that its own clients do
+//! the state of the migration and gives the copied data a lower version than all client writes
 //! (`storage::migration`), so runs can be repeated and killed at any point. A run describes the source's schema
 //! (`schema`), divides each policy's time into ranges (`ranges`), and replaces and verifies those that have changed
 //! (`worker`, `verification`). The state file only serves `migrate status`.
@@ -44,7 +44,7 @@ const SUBSCRIPTION: &str = "hyperbytedb";
 /// The database that `shadow subscribe` writes its test point to, and drops again.
 const PROBE_DATABASE: &str = "_hyperbytedb_probe";
 
-/// Copy the databases and users of an InfluxDB 1.x to this node, and verify that nothing is missing
+/// Copy databases and users from InfluxDB 1.x to this node, and verify that nothing is missing
 #[derive(Debug, Clone, Args)]
 pub struct Migrate {
     #[command(subcommand)]
@@ -53,15 +53,14 @@ pub struct Migrate {
 
 #[derive(Debug, Clone, Subcommand)]
 enum Command {
-    /// Show what a run would copy, and what cannot be read
+    /// Show what would be copied and list unreadable data, without writing anything
     Plan(plan::Plan),
     /// Copy the schema, the users and all points, and verify them.
     ///
-    /// Repeat it as often as you like: each run applies what has changed in InfluxDB, deletes included, and never undoes
-    /// what clients have done on this node. The exit status is 3 if something could not be read or created, and 5 if
-    /// values are missing.
+    /// Safe to repeat: each run applies the changes made in InfluxDB, including deletes, and never reverts changes that
+    /// clients made on this node. Exit status: 3 if something could not be read or created, 5 if values are missing.
     Run(run::Run),
-    /// Compare every value of InfluxDB with this node, without writing anything.
+    /// Compare every value in InfluxDB with this node, without writing anything.
     ///
     /// The exit status is 5 if a value is missing or differs, and 3 if the source cannot be read completely.
     Verify(run::Verify),
@@ -69,7 +68,7 @@ enum Command {
     Status(finish::Status),
     /// End the migration after the final run: create the continuous queries and backfill their results
     Finish(finish::Finish),
-    /// Abandon the migration. What was copied stays, and continuous queries are not created
+    /// Cancel the migration. Copied data is kept, and continuous queries are not created
     Cancel(finish::Cancel),
 }
 
@@ -101,7 +100,7 @@ pub struct Task {
     target: TargetOptions,
     #[command(flatten)]
     selection: Selection,
-    /// Parts of the schema to leave out
+    /// Parts of the schema to skip
     #[arg(long, value_delimiter = ',')]
     skip: Vec<Part>,
 }
@@ -117,7 +116,7 @@ enum Part {
 /// The file with the report of a migration.
 #[derive(Debug, Clone, Args)]
 pub struct StateFile {
-    /// File that keeps the report for `migrate status`. The node itself knows what was copied
+    /// Report file for `migrate status`; migration progress itself is stored on the node
     #[arg(long, default_value = "migration.jsonl")]
     state: PathBuf,
 }

@@ -114,7 +114,7 @@ fn complain(text: &str) {
         true => readable(text),
         false => text.into(),
     };
-    // Nobody is left to read the message.
+    // If standard error is closed, the message cannot be reported anywhere.
     let _gone = writeln!(std::io::stderr(), "{text}");
 }
 
@@ -173,7 +173,7 @@ pub fn aligned(rows: &[Vec<String>]) -> String {
     text
 }
 
-/// Truncates lines to the width of a terminal and marks the cut with `…`.
+/// Truncates lines to the width of a terminal and ends them with `…`.
 #[must_use]
 pub fn cut(text: &str, width: usize) -> String {
     let mut out = String::with_capacity(text.len());

@@ -29,7 +29,7 @@ pub struct Query {
     /// Database to query
     #[arg(long, short, visible_alias = "db")]
     database: Option<String>,
-    /// Retention policy of measurements that name none, only for SELECT (default: the database's default policy)
+    /// Retention policy for unqualified measurements, in SELECT only (default: the database's default policy)
     #[arg(long = "rp", visible_alias = "retention-policy", value_name = "POLICY")]
     policy: Option<String>,
     /// Print times as numbers in this unit: ns, u, ms, s, m or h
@@ -50,7 +50,7 @@ enum Output {
     Json,
     /// Comma-separated values
     Csv,
-    /// CSV in which spreadsheets do not treat any text as a formula
+    /// CSV with strings escaped so that spreadsheets do not run them as formulas
     Spreadsheet,
     /// Line chart over time, of the first eight series and fields
     Chart,
@@ -131,7 +131,7 @@ fn ask(query: &Query) -> Result<Option<String>, ConnectionError> {
     Ok(error.map(str::to_string))
 }
 
-/// Refuses statements for which the node ignores `rp`, as InfluxDB does: a `DELETE` would affect every policy.
+/// Rejects statements for which the node ignores `rp`, as InfluxDB does: a `DELETE` would affect every policy.
 fn check_policy_applies(text: &str) -> Result<(), String> {
     let parsed = parse_query(text).map_err(|error| format!("error parsing query: {error}"))?;
     let reads_policy = |statement: &Statement| {
@@ -145,13 +145,13 @@ fn check_policy_applies(text: &str) -> Result<(), String> {
         return Ok(());
     };
     Err(format!(
-        "--rp applies only to SELECT and EXPLAIN, and statement {} is neither, so nothing was run. Leave it out, and \
+        "--rp applies only to SELECT and EXPLAIN, and statement {} is neither, so nothing was run. Omit --rp, and \
          write POLICY.MEASUREMENT where the statement allows that; DELETE and DROP SERIES affect all policies",
         index + 1
     ))
 }
 
-/// The first numeric columns.
+/// The chart lines for the first numeric columns.
 fn lines_of(document: &Value) -> Vec<Line> {
     let results = document["results"].as_array().into_iter().flatten();
     let series = results.flat_map(|result| result["series"].as_array().into_iter().flatten());

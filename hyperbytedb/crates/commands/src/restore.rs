@@ -38,7 +38,7 @@ const QUEUE: usize = 4;
 /// written to the running node at `--url`, whose other databases stay as they are.
 #[derive(Debug, Clone, Args)]
 pub struct Restore {
-    /// Where the backups are: a directory or `s3://BUCKET/PREFIX`
+    /// Backup location: a directory or `s3://BUCKET/PREFIX`
     #[arg(long)]
     from: String,
     /// Name of the backup, as printed by `backup list` (default: the newest)
@@ -156,7 +156,7 @@ fn chosen(
     }
     let wanted = match &restore.database {
         None => "of a whole node".to_string(),
-        Some(database) => format!("that has the database {database}"),
+        Some(database) => format!("that contains the database {database}"),
     };
     Err(format!("{} has no backup {wanted}", restore.from).into())
 }
@@ -171,7 +171,7 @@ fn restore_node(restore: &Restore, config: &Config) -> Result<(), Failed> {
         Some(bucket) => check_bucket(bucket, &config, &manifest, restore.force)?,
         None => None,
     };
-    // Nothing of the node is removed before the whole backup has arrived undamaged.
+    // Nothing of the node is removed before the whole backup has arrived intact.
     let coming = config.data_dir.join(COMING);
     if coming.exists() {
         fs::remove_dir_all(&coming)?;
@@ -231,7 +231,7 @@ fn fetch(store: &Store, manifest: &Manifest, directory: &Path) -> Result<(), Fai
     let mut progress = Progress::new(Some(manifest.files().map(|file| file.bytes).sum()));
     for file in manifest.files() {
         let to = directory.join(&file.path);
-        fs::create_dir_all(to.parent().ok_or("a file without a directory")?)?;
+        fs::create_dir_all(to.parent().ok_or("file path has no parent directory")?)?;
         let fetched = store.fetch(&key_of(manifest, file), &to);
         fetched.map_err(|error| format!("{}: {error}", file.path))?;
         if let Some(damage) = verify_copy(directory, file)? {
@@ -278,8 +278,8 @@ fn restore_database(restore: &Restore, database: &str, config: &Config) -> Resul
         let measurement = found.measurement_names.current(stored);
         for (field, DeclaredType(declared)) in types {
             warn(&format!(
-                "field {field:?} of {measurement:?} was restored as queries return it, as {declared}, without \
-                 its original values"
+                "field {field:?} of {measurement:?} was restored with its values converted to {declared}, as queries \
+                 return them; the original values were not restored"
             ));
         }
     }
@@ -295,7 +295,7 @@ fn restore_database(restore: &Restore, database: &str, config: &Config) -> Resul
     }
 }
 
-/// Checks that no database of a node takes the writes to a name.
+/// Checks that a name is neither a database on the node nor the old name of a renamed one.
 fn check_free(session: &mut Session, name: &str) -> Result<(), Failed> {
     let there = session.query(
         "q=SHOW%20DATABASES&chunked=false".into(),
@@ -321,7 +321,7 @@ fn check_free(session: &mut Session, name: &str) -> Result<(), Failed> {
     session.read_whole(probe.body)?;
     if status == StatusCode::NO_CONTENT {
         return Err(format!(
-            "{name} is the old name of a renamed database, which still takes its writes; use --as, or free the name \
+            "{name} is the old name of a renamed database, which still receives writes to that name; use --as, or free the name \
              with DROP DATABASE {}",
             quote_ident(name)
         ).into());
@@ -453,11 +453,11 @@ fn recover_files(config: &EngineConfig, has_bucket: bool) -> Result<(), Failed> 
     }
     let schema = match &recovered.damaged {
         None => {
-            "policies keep their points for ever and there is no user: set both, then start the node".to_string()
+            "retention policies now have infinite durations and there are no users: set both, then start the node".to_string()
         }
         Some(damaged) => format!(
-            "policies, users and continuous queries are those that could be read of the damaged catalog, which \
-             is in {} now: look at them once the node runs",
+            "policies, users and continuous queries were salvaged where possible from the corrupt catalog, which \
+             was moved to {}: review them once the node is running",
             damaged.display()
         ),
     };

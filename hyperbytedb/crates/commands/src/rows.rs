@@ -1,4 +1,4 @@
-//! The rows that a statement returns, for commands that ask a server about its schema.
+//! The rows that a statement returns, for commands that query a server's schema.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -44,7 +44,7 @@ impl Row {
 /// Executes a statement and returns all of its rows.
 ///
 /// # Errors
-/// When the server does not answer, or refuses, with the statement.
+/// When the server is unreachable or rejects the statement. The error includes the statement.
 pub fn rows(session: &mut Session, statement: &str) -> Result<Vec<Row>, ConnectionError> {
     let answer = session.query(format!("q={}", encode_parameter(statement)), LIMIT)?;
     let answer: Value = serde_json::from_slice(&answer).unwrap_or_default();
@@ -62,7 +62,7 @@ pub fn rows(session: &mut Session, statement: &str) -> Result<Vec<Row>, Connecti
     Ok(rows)
 }
 
-/// The rows of one series of an answer.
+/// The rows of one series in a response.
 pub fn rows_of(series: &Value) -> impl Iterator<Item = Row> {
     let name = series["name"].as_str().unwrap_or_default();
     let columns = series["columns"].as_array().into_iter().flatten();

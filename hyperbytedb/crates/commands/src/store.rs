@@ -53,7 +53,7 @@ impl Store {
         };
         let (bucket, prefix) = place.split_once('/').unwrap_or((place, ""));
         if bucket.is_empty() {
-            return Err("s3://BUCKET/PREFIX is wanted".into());
+            return Err("the bucket name is missing: expected s3://BUCKET/PREFIX".into());
         }
         let settings = config.bucket(bucket, prefix);
         let runtime = tokio::runtime::Builder::new_current_thread()
@@ -89,7 +89,7 @@ impl Store {
         }
     }
 
-    /// Removes what killed processes have left of files with a name, below a prefix as for [`Store::list`].
+    /// Removes the partial files with this name that killed processes left below a prefix as for [`Store::list`].
     ///
     /// # Errors
     /// When the files cannot be listed or removed.
@@ -119,8 +119,8 @@ impl Store {
         }
     }
 
-    /// Stores a file atomically. `make` writes it to a temporary path, or returns false to store nothing. An existing
-    /// file stays until it is replaced.
+    /// Stores a file atomically. `make` writes it to a temporary path, or returns false to store nothing. An
+    /// existing file stays until it is replaced.
     ///
     /// # Errors
     /// When `make` fails, or the file cannot be stored.
@@ -217,7 +217,7 @@ impl Remote {
     fn fetch(&self, key: &str, to: &Path) -> Result<(), Failed> {
         let listed = self.runtime.block_on(self.bucket.list(key))?;
         let object = listed.into_iter().find(|object| object.key == key);
-        let length = object.ok_or_else(|| format!("{}: is not there", self.bucket.place(key)))?;
+        let length = object.ok_or_else(|| format!("{}: not found", self.bucket.place(key)))?;
         let mut out = File::create(to)?;
         for offset in (0..length.bytes).step_by(PART_BYTES as usize) {
             let wanted = PART_BYTES.min(length.bytes - offset);

@@ -47,7 +47,7 @@ enum SkipReason {
     InBody,
     #[error("it is Flux, which HyperbyteDB does not run")]
     Flux,
-    #[error("the line is cut off, or longer than {} MiB", LINE_BYTES_MAX >> 20)]
+    #[error("the line is truncated or longer than {} MiB", LINE_BYTES_MAX >> 20)]
     Truncated,
     #[error("the statement cannot be parsed, so it might change data")]
     Unparsable,

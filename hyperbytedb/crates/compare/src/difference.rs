@@ -1,4 +1,4 @@
-//! One difference between two answers.
+//! One difference between two responses.
 
 use serde::Serialize;
 use serde_json::Value;
@@ -13,7 +13,7 @@ pub enum Kind {
     RetryAfter,
     /// The error of the request or of a statement.
     Error,
-    /// The number of statements that were answered.
+    /// The number of statement results.
     Statements,
     Messages,
     MissingSeries,
@@ -29,40 +29,40 @@ pub enum Kind {
     RowOrder,
     Value,
     Partial,
-    /// A document that is no result of a query.
+    /// A document that is not a query result.
     Content,
 }
 
 impl Kind {
-    /// Says what differs, for people.
+    /// A human-readable description.
     #[must_use]
     pub fn sentence(self) -> &'static str {
         match self {
             Self::Status => "The status differs.",
             Self::ContentType => "The content type differs.",
-            Self::Version => "Clients take the version for another one than 1.x.",
-            Self::RetryAfter => "Only one server says when to try again.",
+            Self::Version => "The new server does not report a 1.x version.",
+            Self::RetryAfter => "Only one server sends Retry-After.",
             Self::Error => "The error differs.",
-            Self::Statements => "Another number of statements is answered.",
+            Self::Statements => "The number of statement results differs.",
             Self::Messages => "The messages differ.",
             Self::MissingSeries => "The new server lacks a series.",
             Self::ExtraSeries => "Only the new server has this series.",
-            Self::SeriesOrder => "The series have another order.",
+            Self::SeriesOrder => "The series are in a different order.",
             Self::EmptyTags => "Only one server lists a tag that has no value.",
             Self::MissingColumn => "The new server lacks a column.",
             Self::ExtraColumn => "Only the new server has this column.",
-            Self::ColumnOrder => "The columns have another order.",
+            Self::ColumnOrder => "The columns are in a different order.",
             Self::MissingRow => "The new server lacks a row.",
             Self::ExtraRow => "Only the new server has this row.",
-            Self::RowOrder => "The rows have another order.",
+            Self::RowOrder => "The rows are in a different order.",
             Self::Value => "The values differ.",
-            Self::Partial => "Only one server says that more rows follow.",
+            Self::Partial => "Only one server marks the result as partial.",
             Self::Content => "The content differs.",
         }
     }
 }
 
-/// A difference between the answers of two servers.
+/// A difference between the responses of two servers.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Difference {
     pub kind: Kind,
@@ -71,10 +71,10 @@ pub struct Difference {
     pub old: Value,
     pub new: Value,
     pub sentence: &'static str,
-    /// The number of the statement.
+    /// The index of the statement.
     #[serde(skip)]
     pub statement: usize,
-    /// The first cell of the row, which is its time in most answers.
+    /// The first cell of the row, which is its time in most results.
     #[serde(skip)]
     pub row: Value,
     /// True if the new server only adds a tag or a column without any value.

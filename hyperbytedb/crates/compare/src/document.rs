@@ -20,11 +20,11 @@ pub enum Document {
     Error(String),
     /// JSON of another form.
     Json(Value),
-    /// Everything else. Packed bytes are unpacked, since there are several ways to pack the same.
+    /// Everything else. Compressed bytes are decompressed, since equal data can compress differently.
     Bytes(Vec<u8>),
 }
 
-/// The result of one statement, its parts joined.
+/// The result of one statement, with its chunks joined.
 #[derive(Debug, Clone, PartialEq, Default, Deserialize)]
 pub struct StatementResult {
     #[serde(default)]
@@ -59,7 +59,7 @@ struct Part {
 }
 
 impl Document {
-    /// Reads the body of a reply. What cannot be parsed stays as it is.
+    /// Parses the body of a reply. An unparsable body is returned as bytes.
     #[must_use]
     pub fn of(reply: &Reply) -> Self {
         let body = &reply.body;
@@ -79,7 +79,7 @@ impl Document {
         parsed.unwrap_or_else(|| Self::Bytes(body.clone()))
     }
 
-    /// Joins the documents of an answer in chunks.
+    /// Joins the chunks of a response.
     fn of_parts(mut parts: Vec<Value>) -> Option<Self> {
         if let [Value::Object(whole)] = parts.as_slice()
             && !whole.contains_key("results")
@@ -125,7 +125,7 @@ impl StatementResult {
     }
 }
 
-/// One document, or one a line.
+/// One document, or one per line.
 fn json(body: &[u8]) -> Option<Vec<Value>> {
     let parts = serde_json::Deserializer::from_slice(body).into_iter();
     parts.collect::<Result<Vec<Value>, _>>().ok()

@@ -1,12 +1,12 @@
-//! Asks both servers the same questions, stage by stage.
+//! Sends the same queries to both servers, stage by stage.
 //!
-//! | file | asks |
+//! | file | contents |
 //! |---|---|
-//! | `sides.rs` | a server: how fast, and whether it may |
-//! | `question.rs`, `judge.rs` | one question of both, and whether the responses could be compared |
-//! | `ties.rs`, `policies.rs` | whether points of the same time, or other retention policies, explain a difference |
-//! | `reach.rs`, `schema.rs`, `data.rs` | whether they answer, what they hold |
-//! | `clients.rs`, `dashboards.rs`, `queries.rs` | what clients, dashboards, continuous queries and an access log ask |
+//! | `server_pair.rs` | sends requests, with a rate limit and a guard against writes |
+//! | `check.rs`, `judge.rs` | sends one request to both, and decides whether the responses are comparable |
+//! | `ties.rs`, `policies.rs` | whether equal timestamps, or other retention policies, explain a difference |
+//! | `connectivity.rs`, `schema.rs`, `data.rs` | compares reachability, schema and points |
+//! | `clients.rs`, `dashboards.rs`, `queries.rs` | replays clients, dashboards, continuous queries and an access log |
 
 mod clients;
 mod dashboards;
@@ -40,14 +40,14 @@ use sides::Sides;
 #[cfg(test)]
 mod tests;
 
-/// How long before now the questions end, so that points on their way do not count.
+/// How long before now the queries end, so that points in flight are not compared.
 const SETTLED: Duration = Duration::from_secs(60);
-/// Answers above this size are not compared; a [`Server`] refuses them.
+/// Larger responses are not compared; a [`Server`] rejects them.
 pub const ANSWER_BYTES_MAX: usize = 32 << 20;
 
-/// The user agent of an examination, by which its requests are told from others in a log.
+/// The user agent of an examination, which identifies its requests in an access log.
 pub const AGENT: &str = "hyperbytedb-doctor";
-/// The beginning of the names of databases that take an examination's writes.
+/// The name prefix of the temporary databases that an examination writes to.
 pub const SCRATCH: &str = "_doctor_";
 
 /// One of the two servers.
@@ -62,34 +62,34 @@ pub trait Server {
 /// The reason why there is no reply to compare.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum NoReply {
-    /// After some of them in a row the server counts as gone.
+    /// After several of these in a row, the server is considered unreachable.
     #[error("{0}")]
     Silent(String),
     #[error("the response is larger than {} MiB", ANSWER_BYTES_MAX >> 20)]
     TooLong,
-    #[error("it might change data")]
+    #[error("the request might modify data")]
     Writes,
 }
 
-/// The time, and the user.
+/// The clock, cancellation and progress reporting.
 pub trait Surroundings {
     /// In nanoseconds since 1970.
     fn now(&self) -> i64;
     fn wait(&mut self, time: Duration);
-    /// After this the examination drops its databases and reports what it knows.
+    /// Once this is true, the examination drops its databases and reports the results so far.
     fn is_stopped(&self) -> bool {
         false
     }
-    /// Hears how many questions follow.
+    /// Reports how many checks are about to run.
     fn hear(&mut self, _stage: Stage, _questions: usize) {}
 }
 
-/// Why an examination came to no end.
+/// Why an examination was aborted.
 #[derive(Debug, thiserror::Error)]
 pub enum ExamineError {
-    #[error("the {side} server does not answer: {reason}")]
+    #[error("the {side} server is unreachable: {reason}")]
     Unreachable { side: Side, reason: NoReply },
-    #[error("the {side} server refused {statement}: {reason}")]
+    #[error("the {side} server rejected {statement}: {reason}")]
     Refused {
         side: Side,
         statement: String,
@@ -148,9 +148,9 @@ pub struct Options {
     pub databases: Vec<String>,
     /// How far back points are counted.
     pub last: Duration,
-    /// The clients whose questions are asked; all if empty.
+    /// The clients whose requests are sent; all if empty.
     pub clients: Vec<String>,
-    /// Requests a second that the old server gets at most.
+    /// The maximum number of requests per second to the old server.
     pub rate: u32,
     /// The name of a database that may be created on both servers, and is dropped at the end. Without it nothing is
     /// written.
@@ -173,11 +173,11 @@ impl Default for Options {
     }
 }
 
-/// Examines whether `new` can take the place of `old`. Without an old server the new one is held against what clients
+/// Examines whether `new` can replace `old`. Without an old server, the new one is checked against what clients
 /// expect.
 ///
 /// # Errors
-/// When a server does not answer, or does not show its databases.
+/// When a server is unreachable, or does not list its databases.
 pub fn examine<'a>(
     old: Option<&'a mut dyn Server>,
     new: &'a mut dyn Server,
@@ -214,7 +214,7 @@ pub fn examine<'a>(
 
 struct Examination<'a> {
     sides: Sides<'a>,
-    /// The end of all questions about points.
+    /// The time at which all queries for points end.
     instant: i64,
     /// Of the old server, or of the new one if there is no other.
     schema: Schema,

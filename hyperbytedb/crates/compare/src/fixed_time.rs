@@ -1,4 +1,4 @@
-//! Lets a statement end at a fixed instant, so that two servers are asked for the same points while new ones arrive.
+//! Makes a statement end at a fixed time, so that two servers return the same points while new ones arrive.
 
 use influxql::ast::{BinaryOp, Expr, SelectStatement, Source, Statement};
 use influxql::{deeper, find_zone, parse_query, reduce, split_condition};

@@ -1,14 +1,14 @@
-//! Says whether two servers answer the same, so that one can take the place of the other.
+//! Checks whether two servers return the same responses, so that one can replace the other.
 //!
-//! Pure but for the clock: whoever examines brings the connections ([`examine::Server`]) and prints the report.
+//! Does no I/O: the caller supplies the connections ([`examine::Server`]) and the clock, and prints the report.
 //!
 //! | file | contents |
 //! |---|---|
 //! | `verdict.rs` | compares two replies: `document` parses them, `table.rs` matches rows, `number.rs` cells |
 //! | `difference.rs`, `rules` | one difference; which ones are harmless, and why |
-//! | `probe.rs` | what clients ask, from the tables in `probes/` |
-//! | `dashboard`, `access_log.rs` | what dashboards ask, and what was asked before |
-//! | `fixed_time.rs` | lets statements end at one instant |
+//! | `probe.rs` | the requests of clients, from the tables in `probes/` |
+//! | `dashboard`, `access_log.rs` | the queries of dashboards and of an access log |
+//! | `fixed_time.rs` | makes statements end at a fixed time |
 //! | `examine`, `report` | sends the queries to both servers; the counts and the conclusion |
 //!
 //! Input that cannot be replayed is named in the report, never skipped silently.

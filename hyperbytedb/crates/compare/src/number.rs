@@ -4,11 +4,11 @@ use serde_json::{Number, Value};
 
 /// The number of floats that may lie between two sums of the same values in another order.
 const ULPS_MAX: u64 = 4;
-/// The relative difference of floats that is no difference.
+/// The largest relative difference at which floats count as equal.
 const RELATIVE_MAX: f64 = 1e-9;
 
-/// Compares two cells: integers, booleans and texts exactly, floats but for the last digits. `is_typed` says that the
-/// format tells whole floats from integers.
+/// Compares two cells: integers, booleans and strings exactly, floats within a tolerance. `is_typed` means that the
+/// format distinguishes integral floats from integers.
 #[must_use]
 pub fn is_same(old: &Value, new: &Value, is_typed: bool) -> bool {
     match (old, new) {
@@ -33,7 +33,7 @@ pub fn is_close(old: &Number, new: &Number) -> bool {
     is_near || position(old).abs_diff(position(new)) <= ULPS_MAX
 }
 
-/// The place of a float among all floats.
+/// The rank of a float among all floats.
 fn position(value: f64) -> i64 {
     let bits = value.to_bits() as i64;
     match bits < 0 {

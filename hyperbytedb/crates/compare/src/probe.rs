@@ -23,7 +23,7 @@ macro_rules! tables {
     };
 }
 
-/// One table for each client, called as the test of the client.
+/// One table for each client, named after its test.
 const TABLES: [(&str, &str); 21] = tables![
     "telegraf",
     "grafana",
@@ -48,7 +48,7 @@ const TABLES: [(&str, &str); 21] = tables![
     "curl",
 ];
 
-/// The questions of one client.
+/// The probes of one client.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Client {
@@ -58,9 +58,9 @@ pub struct Client {
     #[serde(rename = "client")]
     pub name: String,
     pub version: String,
-    /// Where its requests were read.
+    /// Where the requests were taken from.
     pub source: String,
-    /// Of probes that have none of their own.
+    /// The default for probes that do not set it.
     #[serde(default)]
     meaning: String,
     #[serde(default)]
@@ -90,14 +90,14 @@ pub struct Probe {
     form: bool,
     #[serde(default)]
     body: String,
-    /// A body that is no text.
+    /// A binary body.
     #[serde(default)]
     base64: String,
     #[serde(default)]
     gzip: bool,
     #[serde(default)]
     pub expect: Expectation,
-    /// The consequence if the answers differ.
+    /// The consequence if the responses differ.
     #[serde(default)]
     pub meaning: String,
     /// The advice for that case.
@@ -114,11 +114,11 @@ pub enum Needs {
     Read,
     /// A database to write to.
     Scratch,
-    /// Clocks that agree: it says `now()` and is sent as it is, so that only the form of the answers is compared.
+    /// Clocks that agree: the probe uses `now()` and is sent unchanged, so only the response shape is compared.
     Clock,
 }
 
-/// A client's requirements of an answer, when there is no other server to compare with.
+/// A client's requirements of a response, when there is no other server to compare with.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Expectation {
@@ -188,7 +188,7 @@ impl Expectation {
         self.status >= 400 || self.body.iter().any(|text| text == "error")
     }
 
-    /// The first thing that a reply lacks.
+    /// The first expectation that a reply does not meet.
     #[must_use]
     pub fn unmet(&self, reply: &Reply) -> Option<Difference> {
         let text = String::from_utf8_lossy(&reply.body);
@@ -251,7 +251,7 @@ impl Probe {
 }
 
 impl Names {
-    /// Replaces names in braces, as `write` writes them.
+    /// Replaces the placeholders in braces with values escaped by `write`.
     fn fill(&self, template: &str, each: &str, write: impl Fn(&str) -> String) -> String {
         let (from, to) = self.range;
         let pattern = |text: &str| regex::escape(text).replace('/', "\\/");
@@ -280,7 +280,7 @@ impl Names {
     }
 }
 
-/// A name or value between quotation marks of either kind.
+/// Escapes a name or value for use between single or double quotes.
 fn escaped(text: &str) -> String {
     let text = text.replace('\\', "\\\\").replace('\n', "\\n");
     text.replace('"', "\\\"").replace('\'', "\\'")
@@ -289,7 +289,7 @@ fn escaped(text: &str) -> String {
 fn packed(body: &[u8]) -> Vec<u8> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
     let written = encoder.write_all(body).and_then(|()| encoder.finish());
-    // Memory takes everything.
+    // Writing to memory cannot fail.
     written.unwrap_or_default()
 }
 
@@ -358,7 +358,7 @@ mod tests {
         }
     }
 
-    /// Whoever adds a client to the tests adds its questions here.
+    /// A client that is added to the tests needs a probe table too.
     #[test]
     fn each_tested_client_has_its_table() {
         let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/tests/clients");

@@ -190,7 +190,7 @@ fn conclude(evidence: &Evidence, total: &Counts) -> (Conclusion, String) {
         return (Conclusion::Inconclusive, sentence);
     }
     let sentence = if evidence.has_old {
-        "You can switch: give your clients the new address."
+        "You can switch: point your clients at the new server."
     } else {
         "The node responds as clients expect. To compare it with InfluxDB, add --from URL."
     };

@@ -20,7 +20,7 @@ pub struct Request {
     pub body: Vec<u8>,
     /// The retention policy may already have removed points before this time, in nanoseconds.
     pub kept_since: Option<i64>,
-    /// The values of the answer change from one moment to the next, so that only its form can be compared.
+    /// The values in the response change over time, so only its shape can be compared.
     pub is_moving: bool,
     /// Databases that only one server needs to list in `SHOW DATABASES`.
     pub ignored_databases: Vec<String>,

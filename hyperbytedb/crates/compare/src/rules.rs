@@ -1,8 +1,8 @@
-//! The harmless differences: where HyperbyteDB answers otherwise on purpose.
+//! The harmless differences: where HyperbyteDB deliberately responds differently.
 //!
-//! Each rule belongs to a row of `docs/compatibility.md`, which has its id as an anchor; a test holds them together.
-//! Rows that no single answer can show have none: what continuous queries and subscriptions do later, and what is left
-//! after a `DELETE`, which looks like missing points.
+//! Each rule belongs to a row of `docs/compatibility.md`, which has its id as an anchor; a test keeps them in sync.
+//! Some rows have no rule, since no single response shows them: what continuous queries and subscriptions do later,
+//! and what is left after a `DELETE`, which looks like missing points.
 
 mod http;
 mod select;
@@ -39,8 +39,7 @@ impl Rule {
 }
 
 impl Rule {
-    /// Returns true if the rule supposes that several series have points of the same time. A look at each series by
-    /// itself proves it.
+    /// Returns true if the rule assumes that several series have equal timestamps, which a per-series query verifies.
     #[must_use]
     pub fn supposes_ties(&self) -> bool {
         ["points-of-one-time", "first-last-of-one-time"].contains(&self.id)

@@ -9,15 +9,15 @@ use crate::document::Series;
 use crate::number::is_same;
 use crate::verdict::Found;
 
-/// Rows of one time that are compared with each other to find pairs.
+/// The maximum number of rows with equal timestamps that are compared pairwise.
 const PAIRS_MAX: usize = 1000;
 
-/// Where the compared tables are.
+/// The location of the compared tables in a response, and how to compare them.
 pub struct Place {
     pub path: String,
-    /// The number of the statement.
+    /// The index of the statement.
     pub statement: usize,
-    /// True if the format tells whole floats from integers.
+    /// True if the format distinguishes integral floats from integers.
     pub is_typed: bool,
     /// False if only series and columns are compared.
     pub has_values: bool,
@@ -173,7 +173,7 @@ struct Rows<'a> {
     has_time: bool,
 }
 
-/// Rows with the same first cell, by their numbers.
+/// Rows with the same first cell, as row indexes.
 type Runs<'a> = Vec<(&'a Value, Vec<usize>)>;
 
 impl Rows<'_> {
@@ -221,7 +221,7 @@ impl Rows<'_> {
         }
     }
 
-    /// Compares rows with the same first cell. Points of one time may be in any order unless a text orders them.
+    /// Compares rows with the same first cell. Their order is arbitrary unless a string column determines it.
     fn compare_run(
         &self,
         found: &mut Found,
@@ -243,7 +243,7 @@ impl Rows<'_> {
         }
         let mut new_left: Vec<usize> = left.into_values().flatten().collect();
         new_left.sort_unstable();
-        // Floats that differ in the last digits have other texts.
+        // Floats that differ in the last digits have different keys.
         if old_left.len().max(new_left.len()) <= PAIRS_MAX {
             old_left.retain(|row| {
                 let is_pair = |other: &usize| self.place.is_same_row(&old[*row], &new[*other]);
@@ -281,7 +281,7 @@ impl Rows<'_> {
             .for_each(|row| self.extra(found, *row, &new[*row]));
     }
 
-    /// Returns true if the order of these rows is certain: texts in front tell them apart, or they are no points.
+    /// Returns true if the order of these rows is defined: their leading strings differ, or they are not points.
     fn is_ordered(&self, all: &[Vec<Value>], rows: &[usize]) -> bool {
         let mut texts: Vec<Vec<&str>> = rows
             .iter()

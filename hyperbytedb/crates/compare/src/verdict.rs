@@ -17,7 +17,7 @@ use crate::table;
 #[cfg(test)]
 mod tests;
 
-/// The number of differences that are kept of one answer.
+/// The maximum number of differences that are retained per response.
 const DIFFERENCES_MAX: usize = 20;
 
 /// The result of comparing two replies.
@@ -29,9 +29,9 @@ pub enum Verdict {
     Harmless(Vec<&'static Rule>),
     /// The first differences that no rule explains.
     Differs(Vec<Difference>),
-    /// The old server gives another answer each time.
+    /// The old server returns a different response each time.
     Unstable,
-    /// Neither server gave an answer that could be compared.
+    /// Neither server returned a response that could be compared.
     BothFailed,
     /// Neither server returned a value, which says nothing about whether they agree.
     Empty,
@@ -109,7 +109,7 @@ pub fn compare(request: &Request, old: &Reply, new: &Reply) -> Verdict {
         compare_heads(&mut found, old, new);
         compare_documents(&mut found, old_document, new_document);
     } else {
-        // The rest follows from it.
+        // All other differences follow from the status.
         found.add(Difference::new(
             Kind::Status,
             "status",
@@ -120,7 +120,7 @@ pub fn compare(request: &Request, old: &Reply, new: &Reply) -> Verdict {
     found.into_verdict()
 }
 
-/// The status and the beginning of what the server says.
+/// The status and the beginning of the body.
 fn told(reply: &Reply, document: &Document) -> String {
     let text = match document {
         Document::Error(error) => plain(error),
@@ -147,7 +147,7 @@ fn compare_heads(found: &mut Found, old: &Reply, new: &Reply) {
         };
         bare(old) == bare(new)
     });
-    // Clients choose by it how they ask.
+    // Clients choose their API based on this header.
     check(Kind::Version, "X-Influxdb-Version", |old, new| {
         !old.starts_with("1.") || new.starts_with("1.")
     });
@@ -188,14 +188,14 @@ fn compare_documents(found: &mut Found, old: Document, new: Document) {
     }
 }
 
-/// Counters and addresses of a server, which no other one has.
+/// Returns true for endpoints whose counters and addresses are specific to one server.
 fn has_own_state(path: &str) -> bool {
     ["/debug/vars", "/debug/requests", "/metrics"]
         .iter()
         .any(|own| path.ends_with(own))
 }
 
-/// Clients read the keys they know, so further ones are no difference.
+/// Clients read the keys they know, so extra keys are not a difference.
 fn compare_json(found: &mut Found, path: &str, old: &Value, new: &Value) {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => {

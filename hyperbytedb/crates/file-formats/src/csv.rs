@@ -4,7 +4,7 @@
 //! back. So the whole file is read before anything is written:
 //!
 //! 1. The survey ([`Plan::new`]) determines the time format, the decimal separator and the type of each field. If the
-//!    file leaves one of them open, it fails with an error that names the column and the option that settles it.
+//!    file leaves one of them open, it fails with an error that names the column and the option that resolves it.
 //! 2. The conversion ([`Plan::points`]) turns each row into a line of line protocol, and counts the [`Overwrites`].
 //!
 //! Memory does not grow with the number of rows.
@@ -66,7 +66,7 @@ pub struct CsvOptions {
     pub precision: Option<String>,
     /// The time zone of times that do not specify one, such as `Europe/Berlin` or `+01:00`. Defaults to UTC.
     pub zone: Option<String>,
-    /// Settles local times that occur twice, where the order of rows does not.
+    /// Resolves local times that occur twice, where the order of rows does not.
     pub ambiguous_time: Option<Occurrence>,
     /// Times are periods such as `06:00-06:15`, and points get their start.
     pub period_start: bool,

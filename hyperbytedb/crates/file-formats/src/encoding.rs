@@ -67,13 +67,17 @@ impl<R: Read> Utf8<R> {
         let name = decoder.encoding().name();
         let (result, _, written, is_wrong) =
             decoder.decode_to_utf8(raw, &mut self.text, self.ended);
-        debug_assert_eq!(result, CoderResult::InputEmpty, "there was room for all");
+        debug_assert_eq!(
+            result,
+            CoderResult::InputEmpty,
+            "the buffer fits all output"
+        );
         self.text.truncate(written);
         self.at = 0;
         match is_wrong {
             true => Err(io::Error::new(
                 io::ErrorKind::InvalidData,
-                format!("it is not {name}: name its encoding with --encoding"),
+                format!("the file is not valid {name}; specify its encoding with --encoding"),
             )),
             false => Ok(()),
         }

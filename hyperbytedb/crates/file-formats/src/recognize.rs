@@ -26,27 +26,27 @@ pub struct Other {
     pub advice: &'static str,
 }
 
-const UNPACK: &str = "unpack it, and give what was in it";
+const UNPACK: &str = "unpack it and import its contents";
 const AS_CSV: &str = "save the sheet as CSV, and import that";
-const TO_CSV: &str = "turn it into CSV or line protocol first";
+const TO_CSV: &str = "convert it to CSV or line protocol first";
 
 /// The magic numbers of binary formats.
 const BEGINNINGS: &[(&[u8], &str, &str)] = &[
     (
         b"PAR1",
         "a Parquet file",
-        "DuckDB makes CSV of it: COPY 'x.parquet' TO 'x.csv'",
+        "convert it to CSV with DuckDB: COPY 'x.parquet' TO 'x.csv'",
     ),
     (b"\xd0\xcf\x11\xe0", "an old Excel file", AS_CSV),
     (
         b"\x16\xd1\x16\xd1",
-        "a data file of InfluxDB",
-        "`influx_inspect export` makes line protocol of a whole database",
+        "an InfluxDB data file",
+        "export the database as line protocol with `influx_inspect export`",
     ),
-    (b"\x28\xb5\x2f\xfd", "packed with zstd", UNPACK),
-    (b"\xfd7zXZ\0", "packed with xz", UNPACK),
-    (b"BZh", "packed with bzip2", UNPACK),
-    (b"\x04\x22\x4d\x18", "packed with lz4", UNPACK),
+    (b"\x28\xb5\x2f\xfd", "compressed with zstd", UNPACK),
+    (b"\xfd7zXZ\0", "compressed with xz", UNPACK),
+    (b"BZh", "compressed with bzip2", UNPACK),
+    (b"\x04\x22\x4d\x18", "compressed with lz4", UNPACK),
     (b"7z\xbc\xaf", "a 7-Zip archive", UNPACK),
     (b"Rar!", "a RAR archive", UNPACK),
     (b"SQLite format 3\0", "an SQLite database", TO_CSV),
@@ -124,7 +124,7 @@ fn binary(head: &[u8]) -> Option<Other> {
         return Some(Other { name, advice });
     }
     head.contains(&0).then_some(Other {
-        name: "no text",
+        name: "not a text file",
         advice: TO_CSV,
     })
 }
@@ -181,7 +181,7 @@ mod tests {
             (b"PAR1\x15\x04", "a Parquet file"),
             (b"PK\x03\x04....xl/workbook.xml", "a spreadsheet"),
             (b"PK\x03\x04....a.txt", "a ZIP archive"),
-            (b"ab\0\0\x01\x02", "no text"),
+            (b"ab\0\0\x01\x02", "not a text file"),
         ] {
             assert_eq!(name(head), wanted, "{}", String::from_utf8_lossy(head));
         }

@@ -1,4 +1,4 @@
-//! Reads a shard of dense series, as `hyperbytedb migrate` does it with a core: `cargo bench -p influxdb-files`.
+//! Reads a shard of dense series, as `hyperbytedb migrate` does on one core: `cargo bench -p influxdb-files`.
 
 use std::fs;
 
@@ -107,7 +107,7 @@ fn shard(directory: &TempDir, kind: Kind) -> Shard {
     let file = shards.join("000000001-000000001.tsm");
     fs::write(file, encode::tsm(&blocks)).expect("a TSM file");
     let source = Source::find(directory.path(), &Options::default()).expect("an InfluxDB");
-    let mut shards = open(&source).expect("a history").shards;
+    let mut shards = open(&source).expect("a dataset").shards;
     shards.pop().expect("a shard")
 }
 

@@ -28,12 +28,12 @@ use crate::shard::Place;
 use crate::{Error, History, Shard, Unread, Why};
 use archive::{Archive, Head};
 
-const SEVERAL_BACKUPS: &str = "the directory holds several backups, which are read on top of each other; they do not record removed files, so points deleted in between may come back, and a gap in the sequence may go unnoticed: use one full backup or the data directory for the final run";
+const SEVERAL_BACKUPS: &str = "the directory contains several backups, which are applied in order; they do not record removed files, so points deleted in between may reappear, and a gap in the sequence may go unnoticed: use one full backup or the data directory for the final run";
 
 /// What a directory of backups holds, in either format.
 #[derive(Debug)]
 struct Contents {
-    /// That of the newest backup.
+    /// From the newest backup.
     meta: MetaDb,
     meta_taken_at: i64,
     /// By shard ID, which no two databases share. The newest one comes last.
@@ -97,7 +97,7 @@ impl Contents {
         });
     }
 
-    /// The shards, and the retention policies of which they may not be all.
+    /// Returns the shards, and the retention policies whose shards may be incomplete.
     fn list_shards(
         &mut self,
         path: &Path,
@@ -143,7 +143,7 @@ impl Contents {
         if !left_out.is_empty() {
             let names = Vec::from_iter(left_out).join(", ");
             self.warnings.push(format!(
-                "the backup has no shards of {names}: `influxd backup -portable` without -database, -retention and -shard takes them all"
+                "the backup has no shards of {names}: `influxd backup -portable` without -database, -retention and -shard backs up all shards"
             ));
         }
         (shards, incomplete)
@@ -162,7 +162,7 @@ fn archived(archives: Vec<Archive>, lacks_base: bool, scratch: &Path) -> (u64, P
     }
 }
 
-/// What the backups were made of, as far as their archives show. One that spans databases was not restricted, and one
+/// What the backups cover, as far as their archives show. One that spans databases was not restricted, and one
 /// that spans retention policies was at most restricted to their database.
 #[derive(Debug, Default)]
 struct Scope<'a> {
@@ -199,13 +199,13 @@ impl<'a> Scope<'a> {
     }
 }
 
-/// Refuses a directory with backups of two servers, whose shards would be mixed up by their IDs.
+/// Rejects a directory with backups of two servers, whose shards would be mixed up by their IDs.
 fn check_same_server(
     newest: &MetaDb,
     older: Result<MetaDb, Error>,
     directory: &Path,
 ) -> Result<(), Error> {
-    // Nothing else is needed of an older `meta.db`, so it may be missing or damaged.
+    // Nothing else is needed of an older `meta.db`, so it may be missing or corrupt.
     if older.is_ok_and(|older| older.schema.cluster_id != newest.schema.cluster_id) {
         let path = directory.to_path_buf();
         return Err(Error::MixedServers { path });

@@ -5,7 +5,7 @@ use std::ops::Range;
 use crate::codec::{MOST_VALUES, boolean, float, integer, string, take_varint, time};
 use crate::{FieldType, Reason, Values};
 
-/// Times, in order and each once, with a value for each.
+/// Sorted, unique timestamps, with a value for each.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Points {
     pub times: Vec<i64>,
@@ -62,7 +62,7 @@ impl Points {
         self.times.len() > MOST_VALUES || self.values.text_size() > string::MOST_BYTES / 2
     }
 
-    /// Puts the points in the order of time. Of one time the last one stays.
+    /// Sorts the points by time. For duplicate timestamps the last one wins.
     pub fn sort(&mut self) {
         if self.times.is_sorted_by(|a, b| a < b) {
             return;

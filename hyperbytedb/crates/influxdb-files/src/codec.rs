@@ -1,5 +1,5 @@
-//! How TSM files encode times and the values of each type. Every decoder takes the number of values that it shall
-//! find, replaces what its output held, and allocates no more than that number or the input justifies.
+//! The TSM encodings of timestamps and of each value type. Every decoder takes the expected number of values,
+//! overwrites its output, and allocates no more than that number or the input justifies.
 
 pub(crate) mod boolean;
 pub(crate) mod float;
@@ -10,7 +10,7 @@ pub(crate) mod time;
 
 use crate::Reason;
 
-/// The most values that a block can hold here. InfluxDB writes 1,000, or 10,000 when it compacts aggressively.
+/// The maximum number of values in a block. InfluxDB writes 1,000, or 10,000 when it compacts aggressively.
 pub(crate) const MOST_VALUES: usize = 1 << 20;
 
 /// How times and integers are encoded, in the high half of the first byte.

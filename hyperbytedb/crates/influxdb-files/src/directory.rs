@@ -19,7 +19,7 @@ use crate::tombstones::Tombstones;
 use crate::tsm::{TsmFile, TsmId};
 use crate::{Damage, Error, History, Reason, Shard, Unread, Why};
 
-/// Reads the schema and finds the shards, and what else lies where shards are.
+/// Reads the schema and finds the shards, and any other directories next to them.
 pub(crate) fn open(meta: &Path, data: &Path, wal: &Path) -> Result<History, Error> {
     let meta_path = meta.join("meta.db");
     let meta_db = schema::read(&read(&meta_path)?).map_err(damaged(&meta_path))?;
@@ -262,7 +262,7 @@ fn list(path: &Path) -> Result<Vec<Entry>, Error> {
     Ok(files)
 }
 
-/// The error of a file that was there a moment ago.
+/// Maps an I/O error for a file that was listed a moment ago.
 fn vanished(path: &Path) -> impl FnOnce(std::io::Error) -> Error {
     let path = path.to_path_buf();
     move |error| match error.kind() {

@@ -1,4 +1,4 @@
-//! Problems with files: errors that end the reading, and damage that leaves the rest readable.
+//! Problems with files: errors that end the reading, and corruption that leaves the rest readable.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,33 +9,33 @@ use thiserror::Error;
 #[derive(Debug, Error)]
 pub enum Error {
     #[error(
-        "{} holds no files of an InfluxDB 1.x: name the directory with meta, data and wal in it, or one that `influxd backup` has written", path.display()
+        "{} contains no InfluxDB 1.x files: specify the directory that contains meta, data and wal, or one written by `influxd backup`", path.display()
     )]
     NotInfluxDb { path: PathBuf },
     #[error(
-        "{} holds files of InfluxDB {version}, and only those of InfluxDB 1.x can be read: export the points as line protocol and import that", path.display()
+        "{} contains InfluxDB {version} files, but only InfluxDB 1.x files can be read: export the points as line protocol and import that", path.display()
     )]
     LaterVersion { path: PathBuf, version: u8 },
     #[error(
-        "cannot use {} as influxdb.conf: {reason}; name the directory with meta and data in it, and the WAL directory if it is elsewhere", path.display()
+        "cannot use {} as influxdb.conf: {reason}; specify the directory that contains meta and data, and the WAL directory if it is elsewhere", path.display()
     )]
     Config { path: PathBuf, reason: String },
-    #[error("{option} was named, but {} is {kind} and needs none: leave the option out", path.display())]
+    #[error("{option} was specified, but {} is {kind} and does not need one: remove the option", path.display())]
     UnusedOption {
         option: &'static str,
         path: PathBuf,
         kind: &'static str,
     },
-    #[error("{} holds backups of different servers: give each server a directory of its own", path.display())]
+    #[error("{} contains backups of different servers: use a separate directory for each server", path.display())]
     MixedServers { path: PathBuf },
     #[error("cannot read {}: {source}{}", path.display(), advice(source))]
     Read { path: PathBuf, source: io::Error },
     #[error(
-        "{} is missing: name the influxdb.conf or the WAL directory if it is elsewhere, or restore it; without its WAL a shard lacks the latest points", path.display()
+        "{} is missing: specify influxdb.conf or the WAL directory if it is elsewhere, or restore it; without its WAL a shard lacks the latest points", path.display()
     )]
     Missing { path: PathBuf },
     #[error(
-        "{} has changed while it was read: stop InfluxDB, or read what `influxd backup -portable` writes", path.display()
+        "{} changed while it was being read: stop InfluxDB, or read a backup made with `influxd backup -portable`", path.display()
     )]
     Changing { path: PathBuf },
     /// The shard may be empty or lost, and the files do not tell which.
@@ -43,16 +43,16 @@ pub enum Error {
         "InfluxDB lists shard {id}, but there are no files of it at {}: either it is empty, or its files are lost or were left out of the backup (by -since, -start, -end, -shard or -skip-errors)", path.display()
     )]
     ShardMissing { id: u64, path: PathBuf },
-    #[error("{} is in the manifest, but missing: copy it again or make a new backup", path.display())]
+    #[error("{} is listed in the manifest but is missing: copy it again or make a new backup", path.display())]
     ArchiveMissing { path: PathBuf },
-    #[error("{} is damaged ({reason}): copy it again or make a new backup", path.display())]
+    #[error("{} is corrupt ({reason}): copy it again or make a new backup", path.display())]
     ArchiveDamaged { path: PathBuf, reason: String },
     #[error("{} is a b1 or bz1 shard: InfluxDB 0.10 to 0.12 can convert it with influx_tsm", path.display())]
     OldFormat { path: PathBuf },
-    #[error("{} is damaged ({reason}): put a copy from a backup in its place", path.display())]
+    #[error("{} is corrupt ({reason}): restore it from a backup", path.display())]
     Schema { path: PathBuf, reason: String },
     #[error(
-        "cannot unpack {} into {}: {source}; there must be room for all of the shard", archive.display(), scratch.display()
+        "cannot unpack {} into {}: {source}; the directory needs enough free space for the entire shard", archive.display(), scratch.display()
     )]
     Unpack {
         archive: PathBuf,
@@ -80,10 +80,10 @@ fn advice(error: &io::Error) -> &'static str {
 #[error("{}", self.describe())]
 pub struct Damage {
     pub file: PathBuf,
-    /// The series and the field as InfluxDB's own tools print them, joined by `#!~#`. Empty when the damage is
+    /// The series and the field as InfluxDB's own tools print them, joined by `#!~#`. Empty when the corruption is
     /// not about one of them.
     pub key: String,
-    /// The first byte of the damaged part.
+    /// The first byte of the corrupt part.
     pub offset: u64,
     /// The first and the last time of the values concerned, in nanoseconds since 1970, where the file says so.
     pub times: Option<(i64, i64)>,
@@ -91,7 +91,7 @@ pub struct Damage {
 }
 
 impl Damage {
-    /// Damage of a file as a whole.
+    /// Corruption of an entire file.
     pub(crate) fn of_file(file: PathBuf, reason: Reason) -> Self {
         Self {
             file,
@@ -119,63 +119,65 @@ impl Damage {
 /// A defect in a part of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum Reason {
-    #[error("the checksum is wrong")]
+    #[error("checksum mismatch")]
     Checksum,
-    #[error("it cannot be decompressed")]
+    #[error("decompression failed")]
     Compression,
-    #[error("it ends too early")]
+    #[error("the data is truncated")]
     Short,
-    #[error("it is encoded as no InfluxDB 1.x does it")]
+    #[error("the encoding is not valid for InfluxDB 1.x")]
     Encoding,
-    #[error("it has not as many values as times")]
+    #[error("the number of values does not match the number of timestamps")]
     Count,
-    #[error("it claims more than it can hold")]
+    #[error("the declared size is too large")]
     TooMuch,
-    #[error("it holds values of another type than the index says")]
+    #[error("the value type does not match the index")]
     Type,
-    #[error("it holds times before those that the index says")]
+    #[error("the block has timestamps before its time range in the index")]
     Times,
-    #[error("it lies outside of the file")]
+    #[error("the block is outside the bounds of the file")]
     Place,
-    #[error("its keys are not in order, so the keys after this one are left out")]
+    #[error("the index keys are out of order, so the remaining keys are skipped")]
     Order,
-    #[error("its key lacks the series or the field")]
+    #[error("the key has no series or no field name")]
     Key,
-    #[error("it is no TSM file")]
+    #[error("not a TSM file")]
     NotTsm,
-    #[error("its index does not match its blocks")]
+    #[error("the index does not match the blocks")]
     Index,
-    #[error("it is not a valid tar file from here on")]
+    #[error("the tar file is invalid from this offset on")]
     Tar,
-    #[error("InfluxDB puts no file with such a name into a backup")]
+    #[error("unexpected file name in an InfluxDB backup")]
     UnknownFile,
-    #[error("it has points outside of the times that meta.db gives the shard")]
+    #[error("some points are outside the shard's time range in meta.db")]
     OutsideShard,
     #[error(
-        "InfluxDB could not read it and has renamed it: restore it from a backup, or remove it to go on without its points"
+        "InfluxDB could not read this file and renamed it: restore it from a backup, or remove it to continue without its points"
     )]
     Quarantined,
     #[error("the data directory of the shard is missing, so only its WAL is read")]
     DataMissing,
     #[error(
-        "the WAL directory of the shard is missing, and the latest points with it: name the influxdb.conf or the WAL directory"
+        "the shard's WAL directory, which holds its latest points, is missing: specify influxdb.conf or the WAL directory"
     )]
     WalMissing,
     /// Like [`Error::ShardMissing`], this may be harmless, and the files do not tell.
     #[error(
-        "earlier files of the shard are not in the backup: unless all their points were deleted, it was made with -since or -start and needs the earlier backups in the same directory"
+        "earlier files of the shard are not in the backup: unless all their points were deleted, the backup was made with -since or -start and needs the earlier backups in the same directory"
     )]
     BaseMissing,
     #[error(
-        "a later backup may have replaced this file, so points deleted in between may come back: use one full backup"
+        "a later backup may have replaced this file, so points deleted in between may reappear: use one full backup"
     )]
     MaybeCompacted,
-    /// Each key is told once. Names that differ in such bytes alone become the same one.
-    #[error("its name is not UTF-8: U+FFFD stands for each wrong byte, as in InfluxDB's JSON")]
-    Name,
-    /// How many strings. Those that were overwritten or deleted later are among them.
+    /// Each key is reported once. Names that differ in such bytes alone become the same one.
     #[error(
-        "{0} of its strings are not UTF-8: U+FFFD stands for each wrong byte, as in InfluxDB's JSON"
+        "the name is not valid UTF-8: each invalid byte is replaced with U+FFFD, as in InfluxDB's JSON"
+    )]
+    Name,
+    /// The number of strings, including those that were overwritten or deleted later.
+    #[error(
+        "{0} strings are not valid UTF-8: each invalid byte is replaced with U+FFFD, as in InfluxDB's JSON"
     )]
     Text(usize),
     #[error("reading failed ({0})")]

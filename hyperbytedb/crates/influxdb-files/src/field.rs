@@ -1,4 +1,4 @@
-//! One field of one series: its values from all files and from the log, in the order of time, each time once.
+//! One field of one series: its values from all TSM files and the WAL, sorted by time and deduplicated.
 //!
 //! For duplicate timestamps the last write wins. TSM files are ordered by generation and then by sequence number, and
 //! the write-ahead log is newer than all of them.
@@ -7,8 +7,7 @@ use crate::FieldType;
 use crate::block::Points;
 use crate::files::{Files, Origin};
 
-/// Runs of values are gathered up to these sizes, so that values that come in turn from several files are not handed on
-/// one by one.
+/// Values are buffered up to these sizes, so that values that alternate between files are not returned one by one.
 const FEW: usize = 500;
 const FEW_TEXT: usize = 1 << 20;
 
@@ -26,7 +25,7 @@ pub(crate) struct Field {
     pub next: usize,
 }
 
-/// The values of one file, or of the log.
+/// The values of one file, or of the WAL.
 #[derive(Debug)]
 struct Source {
     origin: Origin,
@@ -78,7 +77,7 @@ impl Field {
             };
             if !self.sources[first].is_read() {
                 if self.points.times.is_empty() {
-                    // One buffer does where values are not merged, which counts in series with thousands of fields.
+                    // Without merging one buffer is enough, which matters for series with thousands of fields.
                     std::mem::swap(&mut self.points, &mut self.sources[first].points);
                     self.points.clear();
                 }
@@ -101,7 +100,7 @@ impl Field {
         }
     }
 
-    /// The source with the earliest time. Of several the one that was written last.
+    /// The source with the earliest time. On a tie, the one that was written last.
     fn first_source(&self, files: &Files) -> Option<usize> {
         let sources = self.sources.iter().enumerate();
         let times = sources.filter_map(|(index, source)| Some((source.next_time(files)?, index)));
@@ -121,7 +120,7 @@ impl Source {
         read.or_else(|| files.next_time(&self.origin))
     }
 
-    /// Moves behind the points up to a time, which a later source has overwritten.
+    /// Skips the points up to `last`, which a later source has overwritten.
     fn skip(&mut self, last: Option<i64>) {
         let times = &self.points.times[self.next..];
         if times.first().copied() <= last {
@@ -129,7 +128,7 @@ impl Source {
         }
     }
 
-    /// Appends the points before a limit to others, the next one in any case.
+    /// Moves the points before `limit` to `points`, and always at least one.
     fn take(&mut self, limit: Option<i64>, points: &mut Points) {
         let times = &self.points.times[self.next..];
         let count = limit.map_or(times.len(), |limit| {

@@ -17,17 +17,17 @@ pub(crate) struct Files {
     /// In the order in which they were written.
     tsm: Vec<TsmFile>,
     log: Log,
-    /// The directory of the log.
+    /// The directory of the WAL.
     wal: PathBuf,
-    /// Findings that are not reported yet.
+    /// Corruption that has not been reported yet.
     pub damages: VecDeque<Damage>,
-    /// Of the WAL, and of the damage that was found on opening.
+    /// The fingerprint of the WAL and of the corruption that was found on opening.
     opened: Fingerprint,
     /// Reused for blocks that are decompressed.
     buffer: Vec<u8>,
 }
 
-/// The values of one key in one TSM file, or in the log.
+/// The values of one key in one TSM file, or in the WAL.
 #[derive(Debug)]
 pub(crate) enum Origin {
     File {
@@ -73,8 +73,8 @@ impl Files {
         keys.min()
     }
 
-    /// Takes the current key from all files that have it, in the order in which they were written. Tells once what is
-    /// wrong with the key.
+    /// Takes the current key from all files that have it, in the order in which they were written. Reports `reason` for
+    /// the key once.
     pub fn take(&mut self, key: &[u8], mut reason: Option<Reason>) -> Vec<(FieldType, Origin)> {
         let mut origins = Vec::new();
         for number in 0..self.tsm.len() {
@@ -124,7 +124,7 @@ impl Files {
         }
     }
 
-    /// Replaces `points` by the next ones that are not deleted. After damage there are none.
+    /// Replaces `points` by the next ones that are not deleted. After corruption there are none.
     pub fn read(&mut self, origin: &mut Origin, key: &str, points: &mut Points) {
         let (blocks, deleted) = match origin {
             Origin::File { blocks, deleted } => (blocks, deleted),
@@ -195,7 +195,7 @@ impl Files {
         Ok(changed)
     }
 
-    /// Moves behind a block and tells what is wrong with it.
+    /// Skips a block and reports `reason` for it, if any.
     fn skip_block(&mut self, blocks: &mut Blocks, key: &str, reason: Option<Reason>) {
         let file = &self.tsm[blocks.file];
         if let (Some(entry), Some(reason)) = (blocks.peek(), reason) {

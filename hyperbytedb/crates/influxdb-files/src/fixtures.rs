@@ -47,7 +47,7 @@ pub fn tsm(shard: u64, values: &[i64]) -> Vec<u8> {
     encode::tsm(&[("m#!~#v", &times, Values::Integer(values.to_vec()))])
 }
 
-/// The values of a shard with files of [`tsm`], and its damage.
+/// The values of a shard with files of [`tsm`], and its corruption.
 pub fn read(shard: &Shard) -> (Vec<i64>, Vec<Damage>) {
     let (mut values, mut damages) = (Vec::new(), Vec::new());
     for piece in shard.read().expect("a shard") {
@@ -83,6 +83,6 @@ impl Directory {
     }
 
     pub fn open(&self) -> History {
-        self.try_open().expect("a history")
+        self.try_open().expect("a dataset")
     }
 }

@@ -48,7 +48,7 @@ impl Random {
     }
 }
 
-/// Gives `check` as many inputs as are asked for, or `usual` ones.
+/// Runs `check` `FUZZ_ITERATIONS` times, or `usual` times by default.
 fn fuzz(usual: u64, mut check: impl FnMut(&mut Random)) {
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());
     let clock = std::time::UNIX_EPOCH.elapsed();
@@ -165,7 +165,7 @@ fn any_tsm_file_is_read_without_a_panic() {
     });
 }
 
-/// Changes a byte of a block, whose checksum is then right, and one of the index.
+/// Changes a byte of a block and fixes its checksum, then changes a byte of the index.
 fn change_behind_checksums(random: &mut Random, file: &[u8], sizes: &[usize]) -> Vec<u8> {
     let mut file = file.to_vec();
     let number = random.below(sizes.len());

@@ -1,4 +1,4 @@
-//! All that an InfluxDB holds: its schema, and its shards to be read one by one.
+//! The data of an InfluxDB: its schema, and its shards to be read one by one.
 
 use std::collections::HashSet;
 use std::fs;
@@ -13,8 +13,8 @@ use crate::{Error, Schema, Shard, Source, backup, directory};
 #[derive(Debug, Clone)]
 pub struct History {
     pub schema: Schema,
-    /// All live shards, empty and unreadable ones too, in the order of `meta.db`: by database, policy and time. Of a
-    /// backup, retention policies that it does not reach have none.
+    /// All live shards, including empty and unreadable ones, in the order of `meta.db`: by database, policy and time.
+    /// Retention policies that a backup does not cover have none.
     pub shards: Vec<Shard>,
     /// Everything found that is not in `shards`.
     pub unread: Vec<Unread>,
@@ -59,28 +59,28 @@ impl Unread {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum Why {
-    #[error("meta.db does not know the shard, so InfluxDB does not read it either")]
+    #[error("the shard is not listed in meta.db, so InfluxDB does not read it either")]
     Unknown,
-    #[error("its time is over: InfluxDB no longer reads it and is about to remove it")]
+    #[error("the shard has expired: InfluxDB no longer reads it and is about to remove it")]
     Expired,
     #[error(
-        "the shard is newer than meta.db, or meta.db is damaged: make the copy or the backup again"
+        "the shard is newer than meta.db, or meta.db is corrupt: make the copy or the backup again"
     )]
     NewerThanMeta,
-    #[error("parts of it are unknown: it is damaged, or from an InfluxDB later than 1.13")]
+    #[error("it contains unknown fields: it is corrupt, or from an InfluxDB later than 1.13")]
     UnknownParts,
     #[error(
-        "no manifest names it: the backup was not finished, or another one in the same second has taken its name; make it again in a directory of its own"
+        "no manifest lists it: the backup did not finish, or another backup in the same second overwrote its manifest; repeat the backup in a separate directory"
     )]
     Unlisted,
-    #[error("the backup was not finished: make it again in a directory of its own")]
+    #[error("the backup did not finish: repeat it in a separate directory")]
     Unfinished,
 }
 
 /// Reads the schema and finds the shards. Their points are read by [`Shard::read`].
 ///
 /// # Errors
-/// When a directory is missing, a file cannot be read, or `meta.db` or a manifest is damaged.
+/// When a directory is missing, a file cannot be read, or `meta.db` or a manifest is corrupt.
 pub fn open(source: &Source) -> Result<History, Error> {
     match source {
         Source::Directories { meta, data, wal } => directory::open(meta, data, wal),

@@ -3,14 +3,14 @@
 //!
 //! ```no_run
 //! # fn main() -> Result<(), influxdb_files::Error> {
-//! let options = influxdb_files::Options::default();
-//! let source = influxdb_files::Source::find("/var/lib/influxdb".as_ref(), &options)?;
-//! let history = influxdb_files::open(&source)?;
-//! for shard in &history.shards {
-//!     for piece in shard.read()? {
-//!         match piece {
+//! let options = influxdb_files::FindOptions::default();
+//! let source = influxdb_files::InfluxSource::find("/var/lib/influxdb".as_ref(), &options)?;
+//! let dataset = influxdb_files::open(&source)?;
+//! for shard in &dataset.shards {
+//!     for batch in shard.read()? {
+//!         match batch {
 //!             Ok(rows) => println!("{} rows of {}", rows.times.len(), rows.measurement),
-//!             Err(damage) => eprintln!("{damage}"),
+//!             Err(corruption) => eprintln!("{corruption}"),
 //!         }
 //!     }
 //! }
@@ -24,7 +24,7 @@
 //! A shard is read in memory that does not depend on its size, except for its write-ahead log and its tombstones
 //! ([`Shard::read`] says how much they take). Nothing is written, but unpacked files of backups.
 //!
-//! Damage in a file does not end the reading of a shard. It is reported among the rows, with the file, the key, the
+//! Corruption in a file does not end the read of a shard. It is reported among the rows, with the file, the key, the
 //! offset and the time range. No file content may cause a panic, or a larger allocation than the format can need.
 
 mod backup;

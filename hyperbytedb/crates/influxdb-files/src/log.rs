@@ -10,12 +10,12 @@ use crate::codec::string;
 use crate::fingerprint::Fingerprint;
 use crate::{Damage, FieldType, Values};
 
-/// The limits of one part of a key's values: values, and bytes of text.
+/// The limits of one batch of a key's values: the number of values, and the bytes of strings.
 const PART: usize = 1000;
 const PART_TEXT: usize = 1 << 20;
 
-/// The values of a log that are valid: of one time the last one that was not deleted later. They take 24 bytes each,
-/// strings their text and 8 bytes more, and each key its text and 24 bytes.
+/// The live values of a WAL: for each timestamp, the last write that was not deleted later. Each takes 24 bytes, a
+/// string also its text and 8 more bytes, and each key its text and 24 bytes.
 #[derive(Debug, Default)]
 pub(crate) struct Log {
     /// In the order of keys.
@@ -34,16 +34,16 @@ type LogKey = (Box<[u8]>, FieldType);
 
 #[derive(Debug)]
 struct Value {
-    /// The number of the key.
+    /// The ID of the key.
     key: u32,
     /// How many values were written before this one.
     order: u32,
     time: i64,
-    /// A number, or that of a text.
+    /// The bits of a number, or the index of a string.
     bits: u64,
 }
 
-/// Texts end to end.
+/// Concatenated strings.
 #[derive(Debug, Default)]
 struct Texts {
     bytes: Vec<u8>,
@@ -119,10 +119,10 @@ impl LogValues {
     }
 }
 
-/// A log while it is read.
+/// Builds a [`Log`] from its segments.
 #[derive(Debug, Default)]
 pub(crate) struct LogReader {
-    /// The number of each key. Its last byte is the type.
+    /// The ID of each key. The last byte of a key is its field type.
     keys: HashMap<Box<[u8]>, u32, foldhash::fast::RandomState>,
     values: Vec<Value>,
     texts: Texts,
@@ -144,8 +144,8 @@ struct Deleted {
 }
 
 impl LogReader {
-    /// Reads a segment; segments come in the order of their names. What InfluxDB was writing when it stopped is at
-    /// the end of the last one and no damage.
+    /// Reads a segment; segments come in the order of their names. A torn write at the end of the last segment is not
+    /// corruption.
     pub fn segment(&mut self, path: &Path, bytes: &[u8], is_last: bool, damages: &mut Vec<Damage>) {
         if !bytes.is_empty() {
             self.fingerprint.add(bytes);
@@ -173,7 +173,7 @@ impl LogReader {
         }
     }
 
-    /// Whether values can be read from here on, after damage. They are not kept.
+    /// Whether a valid write entry starts here, after corruption. Its values are discarded.
     fn resumes(&mut self, bytes: &[u8]) -> bool {
         let before = self.values.len();
         let resumes = entry::is_write(bytes) && self.entry(bytes).is_ok();
@@ -235,7 +235,7 @@ impl LogReader {
     }
 }
 
-/// A key and its type from what numbers are given to.
+/// Splits a key of the ID map into the WAL key and its field type.
 fn split(key: &[u8]) -> Option<LogKey> {
     let (field_type, key) = key.split_last()?;
     let field_type = FieldType::ALL.get(usize::from(*field_type))?;

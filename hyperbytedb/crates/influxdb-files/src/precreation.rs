@@ -1,4 +1,4 @@
-//! Tells shards that were never written to from shards whose files are lost.
+//! Distinguishes shards that were never written to from shards whose files are lost.
 //!
 //! InfluxDB creates the directories of a shard with its first point. But half an hour before the latest shard group of a
 //! retention policy ends, it adds the next one to `meta.db`, even if nobody writes any more. Nothing records that a group

@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt;
 
 use crate::Reason;
 
-/// How much is read at once by who reads on where the last part ended.
+/// How many bytes are read at once during sequential access.
 const AHEAD: u64 = 64 << 10;
 
 /// The part of a file that was read last.
@@ -13,7 +13,7 @@ const AHEAD: u64 = 64 << 10;
 pub(crate) struct ReadAhead {
     bytes: Vec<u8>,
     start: u64,
-    /// Where the part that was last asked for ended.
+    /// The end of the last requested range.
     next: u64,
 }
 
@@ -25,7 +25,7 @@ impl ReadAhead {
         if start < self.start || stop > self.start + self.bytes.len() as u64 {
             let ahead = if start == self.next { AHEAD } else { 0 };
             let size = length.max(ahead).min(end - start);
-            // After an error nothing is taken for the bytes that were to be read.
+            // Leave the buffer empty after an error, so that it is not mistaken for valid data.
             self.bytes.clear();
             let mut bytes = std::mem::take(&mut self.bytes);
             bytes.resize(usize::try_from(size).map_err(|_| Reason::TooMuch)?, 0);

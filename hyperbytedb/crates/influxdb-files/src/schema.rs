@@ -13,7 +13,7 @@ use crate::{Unread, Why};
 /// The year 2001, in nanoseconds since 1970. No InfluxDB has deleted a shard before.
 const EARLIEST_DELETION: i64 = 1_000_000_000_000_000_000;
 
-/// Everything that is no point.
+/// Everything except the points.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Schema {
     pub databases: Vec<Database>,
@@ -27,7 +27,7 @@ pub struct Schema {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Database {
     pub name: String,
-    /// The name of the policy that is meant where none is named. Empty when there is none.
+    /// The name of the policy that is used when none is specified. Empty when there is none.
     pub default_policy: String,
     pub policies: Vec<RetentionPolicy>,
     pub continuous_queries: Vec<ContinuousQuery>,
@@ -37,7 +37,7 @@ pub struct Database {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RetentionPolicy {
     pub name: String,
-    /// How long points are kept; 0 means for ever.
+    /// How long points are kept; 0 means forever.
     pub duration: i64,
     pub shard_duration: i64,
     pub replication: u32,
@@ -88,7 +88,7 @@ pub(crate) struct KnownShard {
     pub id: u64,
     pub start: i64,
     pub end: i64,
-    /// Whether its time is over and its files are about to go.
+    /// Whether it has expired and its files are about to be removed.
     pub is_deleted: bool,
     /// Whether it starts where an older shard of its policy ends.
     pub continues_previous: bool,
@@ -140,7 +140,7 @@ pub(crate) enum MetaError {
     Empty,
     #[error("it lists shard {0} twice")]
     DuplicateShard(u64),
-    #[error("it says that shard {0} was deleted before InfluxDB existed")]
+    #[error("shard {0} has an invalid deletion time, before the year 2001")]
     DeletionTime(u64),
 }
 
@@ -190,8 +190,7 @@ fn policy_shards(
                 database: database.to_string(),
                 policy: policy.name.clone(),
                 id: shard.id,
-                // The first shard that there can be starts before the first time that a number can hold, and
-                // InfluxDB stores what is left of it.
+                // The earliest possible shard starts before `i64::MIN`, and InfluxDB stores the wrapped value.
                 start: if group.start_time > group.end_time {
                     i64::MIN
                 } else {
@@ -288,7 +287,7 @@ mod tests {
             name: "autogen".to_string(),
             future_write_limit: Some(0),
             past_write_limit: Some(5),
-            // The start of the second is below the least number, and has become one of the greatest.
+            // The start of the second group is below `i64::MIN` and has wrapped around.
             shard_groups: vec![
                 group(1, 0, 10, 0),
                 group(2, i64::MAX - 7, i64::MIN + 9, i64::MAX),

@@ -7,9 +7,9 @@ use crate::series_key::{self, SeriesKey};
 use crate::text::text;
 use crate::{FieldType, Reason, Values};
 
-/// The most values that a piece has: rows times fields.
+/// The maximum number of values in a batch: rows times fields.
 const PIECE: usize = 65_536;
-/// A piece with this much text takes no more rows.
+/// A batch with this many bytes of strings takes no more rows.
 const PIECE_TEXT: usize = 8 << 20;
 
 #[derive(Debug)]

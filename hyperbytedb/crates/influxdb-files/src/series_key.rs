@@ -3,7 +3,7 @@
 /// Stands between the series and the field in the keys of files.
 const SEPARATOR: &[u8] = b"#!~#";
 
-/// The series and the field of a key of TSM files or of the log. `None` when it lacks one of them.
+/// The series and the field of a key of TSM files or of the WAL. `None` when it lacks one of them.
 pub(crate) fn split_field(key: &[u8]) -> Option<(&[u8], &[u8])> {
     let mut parts = key.windows(SEPARATOR.len());
     let end = parts.position(|part| part == SEPARATOR)?;

@@ -56,16 +56,16 @@ impl Shard {
     }
 
     /// Opens the files of the shard and reads all of its points: series by series in the order of their keys, each
-    /// value once. Of one time the value that was written last is valid. InfluxDB itself sometimes answers an older one,
-    /// as long as files of overlapping times wait for a compaction.
+    /// value once. For duplicate timestamps the last write wins. InfluxDB itself sometimes returns an older value while
+    /// overlapping files are waiting for a compaction.
     ///
-    /// In memory are at a time: one block for each field of a series and each file that has it; the write-ahead log,
-    /// 24 bytes for each value and the text of strings and keys; and the deletes that no compaction has made yet. A
-    /// shard of a backup is unpacked into files without a name, which go with the iterator or the process.
+    /// Memory use: one block per field of a series and per file that has it; the WAL, at 24 bytes per value plus its
+    /// strings and keys; and the tombstones. A shard of a backup is unpacked into anonymous files, which are removed
+    /// when the iterator is dropped or the process exits.
     ///
     /// # Errors
-    /// When files are missing or cannot be opened or unpacked, when a compressed archive is damaged, or when a running
-    /// InfluxDB changes files meanwhile. Where the rest can be read, the damage is an item of the iterator instead.
+    /// When files are missing or cannot be opened or unpacked, when a compressed archive is corrupt, or when a running
+    /// InfluxDB changes files meanwhile. Where the rest can be read, corruption is an item of the iterator instead.
     pub fn read(&self) -> Result<Pieces, Error> {
         let (files, path) = match &self.place {
             Place::Directories { data, wal } => (directory::open_shard(data, wal)?, data.as_path()),
@@ -88,7 +88,7 @@ impl Shard {
     }
 }
 
-/// The points of a shard in pieces of bounded size. A long series comes in several pieces, in the order of time. Keys
+/// The points of a shard in batches of bounded size. A long series comes in several batches, sorted by time. Keys
 /// that differ only in needless escapes or in invalid UTF-8 have the same name, so a series may come twice.
 #[derive(Debug)]
 pub struct Pieces {

@@ -116,7 +116,7 @@ fn find_root(path: &Path) -> Result<Option<PathBuf>, Error> {
     Ok(None)
 }
 
-/// An influxdb.conf at a usual location that describes one of `directories`. One that cannot be read is passed over:
+/// An influxdb.conf at a usual location that describes one of `directories`. One that cannot be read is ignored:
 /// if the WAL is elsewhere, each shard reports that its WAL directory is missing.
 fn discover_config(path: &Path, directories: &[PathBuf]) -> Option<Config> {
     let nearby = path
@@ -127,7 +127,7 @@ fn discover_config(path: &Path, directories: &[PathBuf]) -> Option<Config> {
     files.find_map(|file| Config::read_for(&file, directories).ok())
 }
 
-/// `None` if nothing is at the path. Unlike `Path::exists`, it does not take a denied permission for absence.
+/// `None` if nothing is at the path. Unlike `Path::exists`, it does not treat a permission error as absence.
 pub(crate) fn metadata(path: &Path) -> Result<Option<fs::Metadata>, Error> {
     match fs::metadata(path) {
         Ok(metadata) => Ok(Some(metadata)),

@@ -12,7 +12,7 @@ const VERSION_2: [u8; 4] = 0x1502_u32.to_be_bytes();
 const VERSION_3: [u8; 4] = 0x1503_u32.to_be_bytes();
 const VERSION_4: [u8; 4] = 0x1504_u32.to_be_bytes();
 
-/// The most bytes that the keys of one file may take.
+/// The maximum total size of the keys in one file.
 const MOST_BYTES: usize = 1 << 30;
 
 /// Ranges of time by key. They are held in memory: the key and 24 bytes for each.
@@ -25,7 +25,7 @@ pub(crate) struct Tombstones {
 
 #[derive(Debug, Clone)]
 struct Deleted {
-    /// The place of the key in `keys`.
+    /// The offset of the key in `keys`.
     start: u32,
     length: u16,
     min: i64,
@@ -33,7 +33,7 @@ struct Deleted {
 }
 
 impl Tombstones {
-    /// Reads a file of tombstones. Those before damage are valid.
+    /// Reads a file of tombstones. Those before any corruption are valid.
     pub fn read(mut file: impl BufRead) -> (Self, Option<Reason>) {
         let mut tombstones = Self::default();
         let result = tombstones.read_file(&mut file);
@@ -73,9 +73,9 @@ impl Tombstones {
             Ok(VERSION_3 | VERSION_4) if file.fill_buf()?.is_empty() => Ok(()),
             // The fourth version is the third with several members.
             Ok(VERSION_3 | VERSION_4) => self.read_records(MultiGzDecoder::new(file)),
-            // The first version is text, so this is a later one with a damaged header.
+            // The first version is text, so this is a later one with a corrupt header.
             _ if version.contains(&0) => Err(Reason::Encoding),
-            // Also an empty file, which an old fault has left.
+            // Also an empty file, which an old InfluxDB bug left behind.
             _ => self.read_lines(version.chain(file)),
         }
     }
@@ -97,7 +97,7 @@ impl Tombstones {
         let mut key = Vec::new();
         loop {
             let mut length = [0; 4];
-            // Nothing more is an end only here.
+            // End of file is valid only between records.
             if file.read(&mut length[..1]).map_err(compressed)? == 0 {
                 return Ok(());
             }

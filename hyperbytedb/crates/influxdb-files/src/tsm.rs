@@ -15,7 +15,7 @@ use index::{Entry, Index};
 
 const MAGIC: [u8; 5] = [0x16, 0xd1, 0x16, 0xd1, 1];
 
-/// Blocks above this size are allocated only after their checksum has been found right.
+/// Blocks above this size are allocated only after their checksum has been verified.
 const LARGE: u32 = 16 << 20;
 
 /// A fingerprint covers this many bytes of blocks, in so many samples if there are more.
@@ -24,7 +24,7 @@ const SAMPLES: u64 = 16;
 
 #[derive(Debug)]
 pub(crate) struct TsmFile {
-    /// How the file is called in messages.
+    /// The path to show in messages.
     pub path: PathBuf,
     file: File,
     /// In seconds since 1970.
@@ -82,7 +82,7 @@ impl TsmFile {
         Ok(())
     }
 
-    /// Moves to the next key of the index. After damage there is none.
+    /// Moves to the next key of the index. After corruption there is none.
     pub fn next_key(&mut self) -> Result<(), Damage> {
         self.index.advance(&self.file).map_err(|reason| Damage {
             file: self.path.clone(),
@@ -100,7 +100,7 @@ impl TsmFile {
         Ok(Entry::read_all(&bytes).collect())
     }
 
-    /// A block, without its checksum, which is right.
+    /// Reads a block, verifies its checksum, and returns it without the checksum.
     pub fn block(&mut self, entry: &Entry) -> Result<&[u8], Reason> {
         let end = entry.offset.checked_add(u64::from(entry.size));
         if entry.size <= 4 || end.is_none_or(|end| end > self.blocks_end) {
@@ -120,7 +120,7 @@ impl TsmFile {
         Ok(block)
     }
 
-    /// Compares the checksum of a large block part by part.
+    /// Verifies the checksum of a large block in chunks.
     fn check(&self, entry: &Entry) -> Result<(), Reason> {
         let mut checksum = [0; 4];
         self.file.read_exact_at(&mut checksum, entry.offset)?;

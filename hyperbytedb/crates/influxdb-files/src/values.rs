@@ -131,7 +131,7 @@ impl Default for Strings {
 }
 
 impl Strings {
-    /// The most bytes that all strings together may have: the reach of an offset.
+    /// The maximum total size of all strings: the range of an offset.
     pub(crate) const MOST_BYTES: usize = i32::MAX as usize;
 
     /// The number of strings.

@@ -5,11 +5,11 @@ use crate::ast::Expr;
 
 /// The minimum number of bytes left on the stack. The code between two calls of [`deeper`] needs less.
 const LEFT_MIN: usize = 128 << 10;
-/// The size of a further stack segment, in bytes.
+/// The size of an additional stack segment, in bytes.
 const PIECE: usize = 2 << 20;
 
 /// Runs one step of a recursion over an expression, on a new stack segment if little is left of the current one. Every
-/// function that recurses into the parts of an expression must do so through this function.
+/// function that recurses into subexpressions must do so through this function.
 pub fn deeper<T>(step: impl FnOnce() -> T) -> T {
     stacker::maybe_grow(LEFT_MIN, PIECE, step)
 }
@@ -21,7 +21,7 @@ impl Expr {
         std::mem::replace(self, Expr::Boolean(false))
     }
 
-    /// Moves the parts that have parts themselves into `into`.
+    /// Moves the children that have children themselves into `nested`.
     fn take_nested(&mut self, into: &mut Vec<Expr>) {
         let mut take = |part: &mut Expr| {
             if part.has_parts() {

@@ -95,7 +95,7 @@ impl SelectStatement {
         self.timezone.as_deref().and_then(find_zone)
     }
 
-    /// The length of the interval as written; 0 without one. Like InfluxDB, continuous queries refuse an interval that
+    /// The length of the interval as written; 0 without one. Like InfluxDB, continuous queries reject an interval that
     /// is in parentheses or computed.
     pub(crate) fn group_by_period(&self) -> Result<Period, IntervalError> {
         match self.dimensions.iter().find_map(time_arguments) {

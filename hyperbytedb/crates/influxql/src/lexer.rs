@@ -56,7 +56,7 @@ impl Lexeme {
     }
 }
 
-/// The reason why a quoted text is invalid.
+/// The result of reading a quoted text.
 enum Unquoted {
     Text(String),
     Bad(String),

@@ -4,7 +4,7 @@ use crate::ast::{Expr, SelectStatement};
 use crate::depth::deeper;
 
 impl Expr {
-    /// Calls `visit` for the expression and all of its parts, outer before inner and left before right.
+    /// Calls `visit` for the expression and all subexpressions, outer before inner and left before right.
     pub fn walk<'a>(&'a self, visit: &mut dyn FnMut(&'a Expr)) {
         visit(self);
         match self {
@@ -18,7 +18,7 @@ impl Expr {
         }
     }
 
-    /// Returns true if the expression or any of its parts satisfies `test`.
+    /// Returns true if the expression or any subexpression satisfies `test`.
     pub fn any(&self, test: impl Fn(&Expr) -> bool) -> bool {
         let mut found = false;
         self.walk(&mut |expr| found = found || test(expr));

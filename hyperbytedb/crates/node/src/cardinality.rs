@@ -12,7 +12,7 @@ use storage::{Engine, StorageError, Table};
 pub struct Cardinality {
     database: String,
     series: usize,
-    /// The sizes from which on new series are refused; `null` without a limit.
+    /// The limits at which new series are rejected; `null` without a limit.
     limits: Limits,
     /// The largest first.
     measurements: Vec<Measurement>,
@@ -50,13 +50,13 @@ struct TagValue {
 pub struct Asked<'a> {
     pub database: &'a str,
     pub policy: Option<&'a str>,
-    /// Whose tags are counted.
+    /// The measurement whose tags are counted.
     pub measurement: Option<&'a str>,
     /// The length of the lists of measurements and tag values.
     pub top: usize,
 }
 
-/// Counts series. Those of a measurement that several retention policies have count in each of them.
+/// Counts series. A series that exists in several retention policies is counted once for each.
 ///
 /// # Errors
 /// When the database does not exist.

@@ -41,7 +41,7 @@ pub use proto::config::{Cluster, HintedHandoff};
 
 /// The errors in a configuration, one per line, each with its key.
 #[derive(Debug, thiserror::Error)]
-#[error("the configuration has {} mistake(s):\n  {}", .0.len(), .0.join("\n  "))]
+#[error("the configuration has {} error(s):\n  {}", .0.len(), .0.join("\n  "))]
 pub struct ConfigError(pub Vec<String>);
 
 /// The time limit for the response to a statement that deletes. Series that lost their points but are still listed then
@@ -51,7 +51,7 @@ const DELETE_WAIT: Duration = Duration::from_millis(30);
 /// The time limit of one attempt of a request to a bucket: enough for 16 MiB over a slow link.
 const BUCKET_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The number of cores from which on two compactions run concurrently.
+/// The number of cores at or above which two compactions run concurrently.
 const CORES_MANY: usize = 8;
 
 fn cores() -> usize {
@@ -68,7 +68,7 @@ pub fn load(file: Option<&Path>) -> Result<Config, ConfigError> {
     load_with_notes(file).map(|(config, _)| config)
 }
 
-/// Like [`load`], but also returns a note for each key that has no effect in this version.
+/// Like [`load`], but also returns a warning for each key that has no effect in this version.
 ///
 /// # Errors
 /// Like [`load`].
@@ -77,10 +77,7 @@ pub fn load_with_notes(file: Option<&Path>) -> Result<(Config, Vec<String>), Con
     let mut given = Figment::from(Serialized::defaults(&influxdb.converted.ours));
     if let Some(file) = file {
         if !file.is_file() {
-            let message = format!(
-                "--config: {} is not a file that can be read",
-                file.display()
-            );
+            let message = format!("--config: {} is not a readable file", file.display());
             return Err(ConfigError(vec![message]));
         }
         given = given.merge(Toml::file(file));

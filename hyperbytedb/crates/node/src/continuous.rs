@@ -1,6 +1,6 @@
 //! Continuous queries. [`schedule`] decides when a query runs and over which time range, `order` which queries wait for
-//! others, and `plan` which runs are due now. `queries` tracks the state of each query, `run` starts their runs, and
-//! `runner` executes one. `sources` asks the storage engine about what they read. `backfill` computes the past.
+//! others, and `plan` which runs are due now. `queries` tracks the state of each query, `worker` starts their runs, and
+//! `runner` executes one. `sources` inspects the tables that they read. `backfill` computes past time ranges.
 
 mod backfill;
 mod definition;

@@ -62,7 +62,7 @@ fn tables(engine: &Engine, asked: &Asked) -> Result<(Database, Vec<Exported>), S
         Ok::<_, StorageError>((database, tables))
     })?;
     tables.retain(|(name, _)| asked.wants(name));
-    // An empty answer would make a scheduled export delete its copy.
+    // An empty response would make a scheduled export delete its copy.
     if let Some(name) = asked.measurement.as_ref().filter(|_| tables.is_empty())
         && database.measurement_names.is_old(name)
     {
@@ -92,7 +92,7 @@ pub fn is_measurement_unknown(engine: &Engine, asked: &Asked) -> bool {
 /// protocol cannot express their names or tags.
 ///
 /// # Errors
-/// When a file is damaged.
+/// When a file is corrupt.
 pub fn write_lines(
     engine: &Engine,
     asked: &Asked,

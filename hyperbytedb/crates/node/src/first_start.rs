@@ -23,7 +23,7 @@ use crate::statements::QueryService;
 const SCRIPTS: &str = "/docker-entrypoint-initdb.d";
 /// The delay before a statement is retried while the cluster cannot make changes.
 const AGAIN: Duration = Duration::from_secs(1);
-/// The users beside the first administrator, with their privileges on the database.
+/// The users other than the first admin, with their privileges on the database.
 const USERS: [(&str, &str); 3] = [
     ("USER", "ALL"),
     ("WRITE_USER", "WRITE"),
@@ -51,10 +51,12 @@ pub enum FirstStartError {
         path: PathBuf,
         error: std::io::Error,
     },
-    #[error("INFLUXDB_{0} has to be given in a cluster: each node would make another one")]
+    #[error(
+        "INFLUXDB_{0} must be set in a cluster, because each node would generate a different password"
+    )]
     NoPassword(String),
     /// The statement itself is left out, since it may contain a password.
-    #[error("{asked_by}: there is no statement that can be understood at {place}")]
+    #[error("{asked_by}: cannot parse the statement at {place}")]
     Statement { asked_by: String, place: String },
 }
 type Result<T> = std::result::Result<T, FirstStartError>;
@@ -65,7 +67,7 @@ pub struct FirstStart {
     statements: Vec<Statement>,
 }
 
-/// The text of some statements, and its origin.
+/// The origin of some statements (a variable or a script), and their text.
 type Text = (String, String);
 
 /// Generates a password for a variable that is not set, and reports it.
@@ -160,7 +162,7 @@ impl FirstStart {
     }
 }
 
-/// The statements that the variables ask for.
+/// The statements that the variables specify.
 fn statements(
     value: &dyn Fn(&str) -> Option<String>,
     with_users: bool,
@@ -241,7 +243,7 @@ fn scripts(directory: &Path) -> Result<Vec<Text>> {
             continue;
         }
         let text = fs::read_to_string(&path);
-        let text = text.map_err(|error| unreadable("a first start", &path, error))?;
+        let text = text.map_err(|error| unreadable("init script", &path, error))?;
         texts.push((name, text));
     }
     Ok(texts)

@@ -24,14 +24,14 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// # Errors
 /// When the URL has no host.
 pub fn address_of(url: &Url) -> Result<(&str, u16), String> {
-    let host = url.host_str().ok_or("the URL names no host")?;
+    let host = url.host_str().ok_or("the URL has no host")?;
     Ok((host, url.port_or_known_default().unwrap_or(8086)))
 }
 
 /// Connects to the server of a URL, over TLS if a TLS configuration is given.
 ///
 /// # Errors
-/// When the server does not answer within [`CONNECT_TIMEOUT`], or its certificate is not trusted.
+/// When the server does not respond within [`CONNECT_TIMEOUT`], or its certificate is not trusted.
 pub async fn connect(
     url: &Url,
     tls: Option<Arc<ClientConfig>>,
@@ -50,7 +50,7 @@ pub async fn connect(
     };
     tokio::time::timeout(CONNECT_TIMEOUT, connecting)
         .await
-        .map_err(|_| "nobody listens there")?
+        .map_err(|_| "connection timed out")?
 }
 
 /// Performs the HTTP handshake on a connection.

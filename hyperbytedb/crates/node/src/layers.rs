@@ -1,5 +1,5 @@
 //! The tower layers that every request passes before it is answered. Each layer is generic over its inner service;
-//! `app` defines their order. A limit that refuses a request fails with an error type of its own, and a single table in
+//! `app` defines their order. A limit that rejects a request fails with an error type of its own, and a single table in
 //! `http` maps these errors to responses.
 
 mod authenticate;
@@ -58,7 +58,7 @@ pub struct PeerCertificate(pub Arc<[u8]>);
 /// The class of a request, which decides the limits that apply to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Class {
-    /// Health checks. They are never refused, since a monitor must get an answer even from an overloaded node.
+    /// Health checks. They are never rejected, since a monitor must get a response even from an overloaded node.
     Probe,
     /// Writes. They have limits of their own, so that queries cannot block them.
     Write,

@@ -24,10 +24,10 @@ use protocol::{Status, SyncRequest, SyncResponse};
 /// has no privileges: `WRITE` would allow deletes. Its points only last until the next run.
 pub const COPY_USER: &str = "hyperbytedb_migration";
 
-/// How often the schema is planned anew, for the next stage or because a client has changed it.
+/// The maximum number of times that the schema is planned, for the next stage or because a client has changed it.
 const PLANS_MAX: usize = 200;
 
-/// Changes that bring the schema closer to the source's, and what a person should know.
+/// Changes that bring the schema closer to the source's, and messages for the user.
 #[derive(Debug, Default, PartialEq)]
 struct Plan {
     changes: Vec<Change>,
@@ -159,7 +159,7 @@ impl MigrationService {
                 };
                 let Some(run) = link.run.filter(|run| run.is_verified) else {
                     obstacles.push(format!(
-                        "the last run has not copied and verified all of {:?}",
+                        "the last run did not copy and verify all of {:?}",
                         database.name
                     ));
                     continue;
@@ -167,12 +167,12 @@ impl MigrationService {
                 if run.is_partial && link.was_selected_whole {
                     let name = &database.name;
                     obstacles.push(format!(
-                        "the last run has copied only some policies or times of {name:?}"
+                        "the last run copied only some retention policies or time ranges of {name:?}"
                     ));
                 }
                 if has_final_run && !run.is_from_directory {
                     obstacles.push(format!(
-                        "the run from the data directory has left out {:?}",
+                        "the run from the data directory did not include {:?}",
                         database.name
                     ));
                 }
@@ -188,7 +188,7 @@ impl MigrationService {
         for scope in scopes {
             if self.engine.has_later_copies(&scope)? {
                 obstacles.push(format!(
-                    "InfluxDB has taken writes to {:?}.{:?} after the source of the last run was made",
+                    "InfluxDB accepted writes to {:?}.{:?} after the source of the last run was captured",
                     scope.database, scope.policy
                 ));
             }
@@ -216,7 +216,7 @@ impl MigrationService {
         self.step(MigrationStep::Close { is_finished })
     }
 
-    /// Takes a step on all nodes.
+    /// Applies a migration step on all nodes.
     ///
     /// # Errors
     /// When it conflicts with the state of the migration, or the cluster cannot agree on it.

@@ -65,9 +65,9 @@ pub enum MirrorError {
         owner::OWNER
     )]
     Taken { place: String },
-    #[error("{place}: there is no manifest: nothing was ever brought there as a whole")]
+    #[error("{place}: there is no manifest: no node has completed an upload to this location")]
     Empty { place: String },
-    #[error("{place} is damaged: {message}")]
+    #[error("{place} is corrupt: {message}")]
     Damaged { place: String, message: String },
     #[error("{0}")]
     Stopped(&'static str),

@@ -27,7 +27,7 @@ pub enum PrometheusError {
         "the body is larger than {0} bytes after decompression (server.max_decompressed_body_size_bytes)"
     )]
     TooLarge(usize),
-    #[error("the answer is larger than Snappy takes")]
+    #[error("the response is too large for Snappy compression")]
     AnswerTooLarge,
     #[error("proto: {0}")]
     Protobuf(#[from] protobuf::WireError),

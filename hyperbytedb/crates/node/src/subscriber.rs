@@ -26,7 +26,7 @@ pub use worker::{Delivery, Settings};
 /// Lists the identities of the servers that have already delivered a write.
 pub const PASSED: &str = "x-hyperbytedb-passed";
 
-/// A database and a retention policy. Backlogs go by the stored name of the database, so that a rename leaves them alone.
+/// A database and a retention policy. Backlogs are keyed by the database's stored name, which a rename does not change.
 pub type Target = (String, String);
 
 /// Accepts points for delivery. Cheap to clone.
@@ -53,8 +53,8 @@ impl Subscriber {
         }))
     }
 
-    /// The subscribed database and policy that a write targets, if there are any. `passed` is the [`PASSED`] header of the write,
-    /// which prevents this server from delivering it twice.
+    /// The subscribed database and policy that a write targets, if there are any. `passed` is the
+    /// [`PASSED`] header of the write, which prevents this server from delivering it twice.
     #[must_use]
     pub fn subscribed(&self, database: &str, policy: Option<&str>, passed: &str) -> Option<Target> {
         let shared = &self.0;

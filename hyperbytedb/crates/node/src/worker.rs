@@ -85,7 +85,7 @@ mod tests {
     struct Well(mpsc::UnboundedSender<()>);
 
     impl Worker for Well {
-        const NAME: &'static str = "well";
+        const NAME: &'static str = "healthy";
 
         async fn work(&mut self) {
             let _closed = self.0.send(());
@@ -102,11 +102,11 @@ mod tests {
     }
 
     impl Worker for Ill {
-        const NAME: &'static str = "ill";
+        const NAME: &'static str = "panicking";
 
         async fn work(&mut self) {
             tokio::task::yield_now().await;
-            panic!("a test's");
+            panic!("deliberate test panic");
         }
 
         async fn rest(&mut self) {}
@@ -127,9 +127,9 @@ mod tests {
         while panicked.first().is_none() {
             tokio::task::yield_now().await;
         }
-        assert_eq!(panicked.first(), Some("ill"));
+        assert_eq!(panicked.first(), Some("panicking"));
         workers.stop().await;
         while worked.recv().await.is_some() {}
-        assert_eq!(*panicked.0.lock(), ["ill"]);
+        assert_eq!(*panicked.0.lock(), ["panicking"]);
     }
 }

@@ -1,4 +1,4 @@
-//! Line protocol into a batch, a batch into the bytes of the log, and back, for a write of
+//! Benchmarks line protocol decoding, and WAL encoding and decoding, for a write of
 //! 5,000 lines with ten tags: `cargo bench -p points`.
 
 use divan::Bencher;
@@ -51,7 +51,7 @@ fn log_decode(bencher: Bencher, kind: Kind) {
         .bench(|| Batch::decode(&bytes));
 }
 
-/// Lines as TSBS' devops case has them, from a generator that always gives the same.
+/// Deterministic lines in the style of the TSBS devops workload.
 fn body(kind: Kind) -> Vec<u8> {
     let mut body = String::new();
     let mut random = 1_u64;

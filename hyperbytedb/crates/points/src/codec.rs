@@ -14,14 +14,14 @@
 //!           unit:u8 integers(rows)            times, divided by the unit:
 //!                                             0 = 1, 1 = 10^3, 2 = 10^6, 3 = 10^9 ns
 //!           varint(series) tagset*
-//!           places                            the series of each row
+//!           indexes                           the series of each row
 //!           varint(columns) column*
 //! tagset  = varint(tags) tag*
-//! tag     = 0                                 equal to the tag at the same place
+//! tag     = 0                                 equal to the tag at the same index
 //!                                             of the tag set before
 //!         | 1 text(value)                     only its key is equal
 //!         | 2 text(key) text(value)
-//! places  = 0                                 row number modulo number of series
+//! indexes = 0                                 row number modulo number of series
 //!         | 1 u8*rows | 2 u16*rows | 4 u32*rows
 //! column  = text(name) type:u8 presence values
 //! type    = 0 float | 1 integer | 2 unsigned | 3 string | 4 boolean
@@ -34,7 +34,7 @@
 //!   string   integers(n) bytes                the lengths, then all strings
 //!   boolean  bits(n)
 //! integers(n) =
-//!     w zigzag(least) uW*n                    w = 1, 2, 4: each minus the least,
+//!     w zigzag(min) uW*n                      w = 1, 2, 4: each minus the minimum,
 //!                                             in w bytes
 //!   | 8 i64*n
 //!   | 9 zigzag*n                              each minus the one before (0 before
@@ -69,22 +69,22 @@ const UNITS: [i64; 4] = [1, 1_000, 1_000_000, 1_000_000_000];
 /// The maximum number of repeated tag bytes for each encoded byte.
 pub const REPEAT_LIMIT: usize = 64;
 
-/// The error for bytes that are no encoded batch.
+/// The error for bytes that are not an encoded batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum CodecError {
-    #[error("the batch ends too early")]
+    #[error("the batch is truncated")]
     Truncated,
-    #[error("{0} bytes follow the batch")]
+    #[error("{0} trailing bytes after the batch")]
     Trailing(usize),
-    #[error("the batch has format {0}, which this version does not know")]
+    #[error("unsupported batch format version {0}")]
     Version(u8),
     #[error("the batch has an unknown {what} {found}")]
     Unknown { what: &'static str, found: u8 },
-    #[error("a number of the batch is out of range")]
+    #[error("a number in the batch is out of range")]
     Number,
-    #[error("a text of the batch is not UTF-8")]
+    #[error("a string in the batch is not valid UTF-8")]
     Text,
-    #[error("a row of the batch has no series")]
+    #[error("a row in the batch has an invalid series index")]
     Series,
     #[error("the batch repeats more tags than its length allows")]
     Repeats,
@@ -101,7 +101,7 @@ pub fn encode_numbers(numbers: &[u64]) -> Vec<u8> {
 /// Reads `count` numbers, and returns the bytes after them.
 ///
 /// # Errors
-/// When the bytes are no encoding of `count` numbers.
+/// When the bytes are not an encoding of `count` numbers.
 pub fn decode_numbers(bytes: &[u8], count: usize) -> Result<(Vec<u64>, &[u8]), CodecError> {
     let mut reader = Reader::new(bytes);
     let signed = read_integers(&mut reader, count)?;

@@ -46,11 +46,11 @@ pub struct ColumnarOptions {
     pub default_time_ns: i64,
     /// The maximum number of rows in all tables.
     pub max_points: usize,
-    /// Whether unsigned integers are stored as such; otherwise they are refused.
+    /// Whether unsigned integers are stored as such; otherwise they are rejected.
     pub unsigned: bool,
 }
 
-/// The reason why a body is refused.
+/// The reason why a body is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ColumnarError {
     /// There are more rows than a request may have.
@@ -90,7 +90,7 @@ type Result<T> = std::result::Result<T, ColumnarError>;
 /// Decodes a body.
 ///
 /// # Errors
-/// When the body is malformed or has too many rows; none of it counts then.
+/// When the body is malformed or has too many rows; the whole body is then rejected.
 pub fn decode(body: &[u8], options: &ColumnarOptions) -> Result<Batch> {
     let mut reader = Reader::new(body);
     let mut batch = Batch::default();
@@ -111,7 +111,11 @@ pub fn decode(body: &[u8], options: &ColumnarOptions) -> Result<Batch> {
     }
     match reader.rest() {
         0 => {}
-        rest => return Err(ColumnarError::new(format!("{rest} bytes follow its end"))),
+        rest => {
+            return Err(ColumnarError::new(format!(
+                "{rest} trailing bytes after the body"
+            )));
+        }
     }
     match batch.rows() > options.max_points {
         true => Err(ColumnarError::TooManyPoints(options.max_points)),

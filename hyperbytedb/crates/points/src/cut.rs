@@ -1,4 +1,4 @@
-//! Cuts large batches into pieces.
+//! Splits large batches into smaller ones.
 
 use std::ops::Range;
 

@@ -1,4 +1,4 @@
-//! Sums of values, which are equal if two databases hold the same points, in whatever order and however they store them.
+//! Digests of values, which are equal if two databases hold the same points, regardless of order and storage layout.
 
 use twox_hash::{XxHash3_64, XxHash3_128};
 
@@ -19,7 +19,7 @@ impl ValueDigest {
     }
 }
 
-/// Passes on the digests of a table's values, each for some rows of one series (by its index in the table) and one field.
+/// Visits the digests of a table's values, each for some rows of one series (by its index in the table) and one field.
 ///
 /// The hash of a value is the XXH3-128 of four little-endian numbers of 64 bits: the XXH3-64 of the series' key
 /// ([`encode_series_key`](crate::TagSet::encode_series_key)), the XXH3-64 of the field's name, a zero byte and its type,

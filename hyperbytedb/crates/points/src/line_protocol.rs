@@ -1,14 +1,14 @@
 //! InfluxDB line protocol: `measurement[,tag=value…] field=value[,…] [time]`.
 //!
-//! The accepted syntax and the text of each refusal are those of InfluxDB 1.6 to 1.12
+//! The accepted syntax and the text of each error are those of InfluxDB 1.6 to 1.12
 //! (`models.ParsePointsWithPrecision`), with these exceptions:
 //!
-//! - a line that holds invalid UTF-8 in a name, a tag or a string is refused
+//! - a line that holds invalid UTF-8 in a name, a tag or a string is rejected
 //!   (InfluxDB stores the bytes), because the columns are text;
-//! - a field whose key is empty (`m <tab>=1`) is refused as `missing field key`;
-//! - a line may end with `\r\n` (InfluxDB refuses it, or takes the `\r` for the end of a string);
+//! - a field whose key is empty (`m <tab>=1`) is rejected as `missing field key`;
+//! - a line may end with `\r\n` (InfluxDB rejects it, or takes the `\r` for the end of a string);
 //! - a value that InfluxDB accepts at first, but then fails on with status 500 (a line whose quotes pair up differently
-//!   when read again), is refused.
+//!   when read again), is rejected.
 
 mod builder;
 mod decode;

@@ -146,7 +146,11 @@ mod tests {
     fn cut_keys_are_no_keys() {
         let key = tags(&[("host", "a")]).encode_key();
         for end in 1..key.len() {
-            assert_eq!(TagSet::decode_key(&key[..end]), None, "cut to {end} bytes");
+            assert_eq!(
+                TagSet::decode_key(&key[..end]),
+                None,
+                "truncated to {end} bytes"
+            );
         }
     }
 }

@@ -236,7 +236,7 @@ impl<'a> Merge<'a> {
     }
 }
 
-/// Joins all rows that the inputs at `holders` have of a group, sorted by time.
+/// Joins all rows that the inputs at `input_indices` have of a group, sorted by time.
 pub fn joined(
     inputs: &mut [Peeked<'_>],
     holders: &[usize],
@@ -255,7 +255,9 @@ pub fn joined(
     let joined = concat(&blocks)?;
     budget.release(held);
     let Some(joined) = joined else {
-        return Err(QueryError::Internal("a group without rows".to_owned()));
+        return Err(QueryError::Internal(
+            "cannot merge a group that has no rows".to_owned(),
+        ));
     };
     joined.in_order(ascending)
 }

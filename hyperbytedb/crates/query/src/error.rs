@@ -31,7 +31,7 @@ pub enum QueryError {
     #[error("max-select-buckets limit exceeded: ({buckets}/{limit})")]
     Buckets { buckets: usize, limit: usize },
     /// The statement reads more than its current thread allows. The caller restarts it elsewhere.
-    #[error("the query reads too much to be answered at once")]
+    #[error("the query reads too many rows to run inline")]
     TooLong,
     /// A retry may succeed.
     #[error("{0}")]
@@ -46,7 +46,7 @@ impl QueryError {
     #[must_use]
     pub fn misplaced(statement: &Statement) -> Self {
         let name = kind_of(statement).name;
-        QueryError::Internal(format!("{name} came to an executor that does not know it"))
+        QueryError::Internal(format!("statement {name} was sent to the wrong executor"))
     }
 }
 

@@ -39,7 +39,7 @@ pub struct Kind {
     pub name: &'static str,
     pub effect: Effect,
     pub executor: Executor,
-    /// True if the answer depends on the stored points. A node that does not have all points yet refuses such
+    /// True if the result depends on the stored points. A node that does not have all points yet rejects such
     /// statements.
     pub reads_points: bool,
 }

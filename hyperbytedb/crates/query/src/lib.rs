@@ -5,7 +5,7 @@
 //! columns, one group at a time. [`encode`] turns the result into bytes. Authentication, concurrency limits and the
 //! delivery of the bytes are up to the caller.
 //!
-//! This crate knows nothing of HTTP or requests, and of the user only what `context::Sees` tells it.
+//! This crate knows nothing of HTTP or requests, and of the user only what `context::DatabaseAccess` tells it.
 
 pub mod context;
 pub mod distinct;

@@ -97,7 +97,7 @@ impl SelectOutput<'_> {
 /// The result of a statement.
 pub enum StatementOutput<'a> {
     Select(SelectOutput<'a>),
-    /// A complete answer, such as that of a `SHOW` statement.
+    /// A complete result, such as that of a `SHOW` statement.
     Series(Vec<SeriesChunk>),
 }
 

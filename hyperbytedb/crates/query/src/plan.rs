@@ -308,7 +308,7 @@ impl Select {
     }
 }
 
-/// Enforces the bucket limit on a bounded time range. An unbounded range is cut when it is filled.
+/// Enforces the bucket limit on a bounded time range. An unbounded range is truncated when it is filled.
 fn check_buckets(select: &Select, context: &QueryContext) -> Result<(), QueryError> {
     let limit = context.buckets_max;
     let Some(interval) = select.interval else {

@@ -2,7 +2,7 @@
 //!
 //! A [`Scan`] describes the data wanted from one measurement; a [`Reader`] answers it with Arrow batches. There may be
 //! several readers (embedded ClickHouse for wide scans, a direct one for selective scans). All of them must give the
-//! same answer, because they share all operators above this interface.
+//! same result, because they share all operators above this interface.
 
 use std::fmt;
 
@@ -60,7 +60,7 @@ pub struct Scan {
     pub output: Output,
 }
 
-/// The columns of the answer. They follow one string column for each dimension and the Int64 column `time`.
+/// The columns of the result. They follow one string column for each dimension and the Int64 column `time`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Output {
     /// The points: a column for each field (null if the point lacks it), then a string column for each tag. Points with

@@ -15,14 +15,14 @@ pub struct ScanBudget {
     bytes: AtomicU64,
     /// The maximum number of rows of one scan.
     rows_max: Option<u64>,
-    /// Set when a scan or an answer exceeds the limit.
+    /// Set when a scan or a result exceeds the limit.
     too_much: AtomicBool,
     /// The nanoseconds that the statement waited for the client to read.
     waited_ns: AtomicU64,
     /// The start of the statement.
     began: Option<Instant>,
     sees_kept: bool,
-    /// Counts for the client, too, if it wants to know.
+    /// The statistics of the request, if the client asked for them.
     cost: Option<Arc<ScanCost>>,
 }
 
@@ -43,13 +43,13 @@ impl ScanBudget {
         self.began
     }
 
-    /// Counts what is read for the client, too.
+    /// Also adds the rows and bytes read to the statistics of the request.
     #[must_use]
     pub fn counted(self, cost: Option<Arc<ScanCost>>) -> Self {
         Self { cost, ..self }
     }
 
-    /// The counters for the client, if it wants to know.
+    /// The statistics of the request, if the client asked for them.
     #[must_use]
     pub fn cost(&self) -> Option<&ScanCost> {
         self.cost.as_deref()
@@ -82,7 +82,7 @@ impl ScanBudget {
         Ok(())
     }
 
-    /// Marks the statement as too long.
+    /// Marks the statement as exceeding the limit.
     pub fn give_up(&self) {
         self.too_much.store(true, Ordering::Relaxed);
     }

@@ -1,4 +1,4 @@
-//! The cost of a request's scans, counted for clients that want to know.
+//! Statistics of a request's scans, for clients that ask for them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -26,7 +26,7 @@ pub struct ScanFigures {
 }
 
 impl ScanCost {
-    /// Begins anew, because a request that takes long is started again on another thread.
+    /// Resets the counters, because a slow request is restarted on another thread.
     pub fn clear(&self) {
         for counter in [
             &self.by_clickhouse,

@@ -138,7 +138,7 @@ pub trait SchemaView: Send + Sync {
         measurement: &str,
         selection: Selection<'_>,
     ) -> Result<Vec<String>, QueryError>;
-    /// Calls `visit` for each pair of a wanted tag key and a wanted value in the selected series, in order.
+    /// Calls `visit` for each pair of a matching tag key and a matching value in the selected series, in order.
     ///
     /// # Errors
     /// When points cannot be read.
@@ -149,7 +149,7 @@ pub trait SchemaView: Send + Sync {
         wanted: &TagValuesWanted<'_>,
         visit: &mut dyn FnMut(&str, &str),
     ) -> Result<(), QueryError>;
-    /// The number of distinct values that the wanted tag keys have in the selected series.
+    /// The number of distinct values that the matching tag keys have in the selected series.
     ///
     /// # Errors
     /// When points cannot be read.

@@ -264,7 +264,7 @@ impl Show<'_> {
     fn databases(&self) -> Vec<SeriesChunk> {
         let mut names = self.schema.databases();
         names.retain(|name| self.context.asker.sees(name));
-        // Without measurements, the result consists of the heading alone.
+        // Without databases, the result consists of the heading alone.
         let columns = match names.is_empty() {
             true => Vec::new(),
             false => vec![strings(names.iter().map(String::as_str))],

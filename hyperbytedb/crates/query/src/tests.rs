@@ -1,4 +1,4 @@
-//! Tests the whole pipeline on an in-memory database against recorded answers of InfluxDB.
+//! Tests the whole pipeline on an in-memory database against recorded responses of InfluxDB.
 
 mod calendar;
 mod encode;

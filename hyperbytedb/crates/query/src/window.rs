@@ -39,7 +39,7 @@ pub struct Buckets {
 
 /// The effect of a clock change on buckets.
 enum Across {
-    /// None.
+    /// Bucket boundaries do not move.
     Nothing,
     /// Ends a bucket and begins another.
     Cut,
@@ -90,7 +90,7 @@ impl Buckets {
         between.saturating_add(every / 2) / every
     }
 
-    /// The start of the bucket that `left` others follow.
+    /// The start of the bucket that `count` others follow.
     #[must_use]
     pub fn with_left(&self, left: u64) -> i64 {
         let before = i64::try_from(left).unwrap_or(i64::MAX);

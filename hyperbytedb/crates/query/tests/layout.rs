@@ -15,10 +15,10 @@ use arrows::Arrows;
 /// From the lowest level up. A module may use only those in earlier rows.
 const LEVELS: &[&[&str]] = &[
     &["distinct", "kind", "metrics", "zone"],
-    &["error", "scan_cost"],
+    &["error", "scan_stats"],
     &["scan_budget"],
     &["context"],
-    &["budget", "scan"],
+    &["memory_budget", "scan"],
     &["shard", "window"],
     &["expression"],
     &["schema"],

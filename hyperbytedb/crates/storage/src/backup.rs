@@ -84,7 +84,7 @@ impl Manifest {
         if let Some(file) = self.files().find(|file| !is_inside(file)) {
             return Err(StorageError::DamagedRecord {
                 what: "a backup".into(),
-                message: format!("{:?} is no path of a data file", file.path),
+                message: format!("{:?} is not a valid data file path", file.path),
             });
         }
         match self.format <= MANIFEST_FORMAT_MIGRATION {
@@ -236,7 +236,7 @@ fn last_runs(schema: &Schema, is_wanted: impl Fn(&str) -> bool) -> Vec<LastRun> 
     .collect()
 }
 
-/// Describes the damage of a copied file; `None` if it is intact. A file without checksums is checked by its length.
+/// Describes the corruption of a copied file; `None` if it is intact. Without checksums, its length is checked.
 ///
 /// # Errors
 /// When the directory cannot be used.
@@ -253,7 +253,7 @@ pub fn verify_copy(directory: &Path, file: &FileEntry) -> Result<Option<String>>
         Ok(_) if file.crc32c.is_empty() => None,
         Ok(_) => match first_damaged(open.as_ref(), &file.crc32c) {
             Ok(None) => None,
-            Ok(Some(at)) => Some(format!("not as it was written from byte {at} on")),
+            Ok(Some(at)) => Some(format!("checksum mismatch at byte {at}")),
             Err(error) => Some(format!("cannot be read: {error}")),
         },
         Err(error) => Some(format!("cannot be read: {error}")),

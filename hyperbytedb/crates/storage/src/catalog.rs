@@ -144,7 +144,7 @@ fn split_table_key(key: &[u8]) -> Option<(TableName, &[u8])> {
 fn cut_off(what: &str) -> StorageError {
     StorageError::DamagedRecord {
         what: what.to_string(),
-        message: "its key is cut off".to_string(),
+        message: "its key is truncated".to_string(),
     }
 }
 
@@ -192,7 +192,7 @@ impl Catalog {
     /// When the directory cannot be used, or the catalog lacks transactions that the WAL knows of. Nothing on disk is
     /// changed then.
     pub fn open_with(path: &Path, log: &Arc<Wal>, faults: Arc<dyn FaultInjector>) -> Result<Self> {
-        // Opening the catalog for writing would discard everything behind the damage.
+        // Opening the catalog for writing would discard everything after the corruption.
         let is_whole = match Kv::open_read_only(path, Purpose::Metadata)? {
             Some(kv) => Commits::of(&kv)?.compare(log, path)?,
             None => false,
@@ -202,7 +202,7 @@ impl Catalog {
         Ok(catalog)
     }
 
-    /// Rebuilds a damaged catalog in `path` from the records that can still be read.
+    /// Rebuilds a corrupt catalog in `path` from the records that can still be read.
     ///
     /// # Errors
     /// When no record can be read.
@@ -312,7 +312,7 @@ impl Catalog {
         Ok(self.kv.get(&[NEW])?.is_some())
     }
 
-    /// Returns true if this node still has to be filled from others.
+    /// Returns true if this node has not finished its initial sync.
     ///
     /// # Errors
     /// When the record cannot be read.
@@ -320,7 +320,7 @@ impl Catalog {
         Ok(self.kv.get(&[SYNCING])?.is_some())
     }
 
-    /// The last change of the agreed order, and the results of the most recent changes.
+    /// The last applied change of the Raft log, and the results of the most recent changes.
     ///
     /// # Errors
     /// When a record cannot be read.

@@ -136,9 +136,9 @@ impl HybridClock {
         }
     }
 
-    /// Sets the cluster's time in nanoseconds since 1970, and by how many milliseconds versions may follow the wall
-    /// clock away from it. Cluster time advances with the monotonic clock, so a jump of the wall clock is noticed by
-    /// the next version and not only by the next message of the cluster.
+    /// Sets cluster time, in nanoseconds since 1970, and the maximum skew of the wall clock from it, in milliseconds.
+    /// Cluster time advances with the monotonic clock, so a jump of the wall clock is detected when the next version is
+    /// issued, without waiting for the next cluster message.
     pub fn set_cluster_time(&self, now_ns: i64, bound_ms: u64) {
         let bound_ms = i64::try_from(bound_ms).unwrap_or(i64::MAX);
         let bound_ns = bound_ms.saturating_mul(NS_PER_MS);
@@ -147,7 +147,7 @@ impl HybridClock {
         self.cluster_ns.store(ahead_ns, Ordering::Relaxed);
     }
 
-    /// As [`HybridClock::set_cluster_time`], before the cluster has told its time: starts with the time of the wall
+    /// As [`HybridClock::set_cluster_time`], before cluster time is known: starts with the time of the wall
     /// clock.
     pub fn join_cluster(&self, bound_ms: u64) {
         self.set_cluster_time(self.wall.now_ns(), bound_ms);
@@ -310,7 +310,7 @@ mod tests {
         assert_eq!(
             now_ms(1_005_000),
             1_000_000,
-            "within the bound its own counts"
+            "within the bound the wall clock is used"
         );
         assert_eq!(now_ms(995_000), 1_000_000);
         assert_eq!(now_ms(1_300_000), 1_300_000);
@@ -345,7 +345,7 @@ mod tests {
     #[test]
     fn a_wrong_wall_clock_is_told_of_beyond_the_bound() {
         let clock = Hand::at_ms(5_000).clock(1);
-        assert_eq!(clock.wrong_by_ms(), None, "nobody tells another time");
+        assert_eq!(clock.wrong_by_ms(), None, "no cluster time is set");
         clock.set_cluster_time(4_100 * NS_PER_MS, 1_000);
         assert_eq!(clock.wrong_by_ms(), None);
         clock.set_cluster_time(3_999 * NS_PER_MS, 1_000);

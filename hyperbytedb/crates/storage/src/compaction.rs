@@ -1,8 +1,8 @@
-//! Compaction: turns the many files of many flushes into few that are quick to read.
+//! Compaction: rewrites the many small files from flushes into a few that are fast to read.
 //!
-//! `picker` decides, by numbers alone, which files of a table are compacted; `merge` writes the new file in bounded
-//! memory and replaces the old ones in one transaction; `worker` does so in the background, and `throttle` lets other work
-//! go first. `clean` removes deleted points from files.
+//! `picker` chooses the files to compact from their metadata alone; `rewrite` writes the new files in bounded memory
+//! and replaces the old ones in one transaction; `worker` does so in the background, and `throttle` lets other work go
+//! first. `purge_deleted` removes deleted points from files.
 //!
 //! Compaction yields to flushes, because a flush frees the memory that writes wait for. It pauses while a flush runs or
 //! the memtables are nearly full; an urgent compaction pauses for no longer than it has worked. It takes the

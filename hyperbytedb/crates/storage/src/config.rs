@@ -53,7 +53,7 @@ pub struct FeedConfig {
     pub retain_bytes_max: u64,
     /// The maximum age of these entries, with the same effect.
     pub retain_age_max: Duration,
-    /// The size of the newest own entries that are kept in memory, in bytes.
+    /// The size of the newest local entries that are kept in memory, in bytes.
     pub ring_bytes_max: usize,
     /// The maximum difference between a clock and cluster time, in milliseconds.
     pub clock_bound_ms: u64,
@@ -141,7 +141,7 @@ pub struct EngineConfig {
     /// The node id that is part of versions.
     pub node_id: u64,
     pub sync: Sync,
-    /// Bytes of unflushed points at which writers wait, and are then refused.
+    /// Bytes of unflushed points at which writers wait, and are then rejected.
     pub cache_bytes_max: usize,
     /// Bytes of unflushed points at which a flush begins.
     pub flush_bytes: usize,
@@ -150,7 +150,7 @@ pub struct EngineConfig {
     pub flush_rows: usize,
     /// Age of the oldest unflushed point at which a flush begins.
     pub flush_age: Duration,
-    /// The time that a write waits for a flush before it is refused.
+    /// The time that a write waits for a flush before it is rejected.
     pub write_wait: Duration,
     /// The time that a delete waits for the index to drop series without points. After it, the delete returns and the
     /// index catches up later.
@@ -170,7 +170,7 @@ pub struct EngineConfig {
     pub string_bytes_max: usize,
     /// Store integers of clients as floats where a field has floats, instead of rejecting the points.
     pub widen_integers: bool,
-    /// Bytes that must be free on the disks of the WAL and of the data files; with less, writes are refused. 0 = no
+    /// Bytes that must be free on the disks of the WAL and of the data files; with less, writes are rejected. 0 = no
     /// limit.
     pub disk_free_bytes_min: u64,
     /// The size of the cache of parsed file footers, in bytes.

@@ -34,9 +34,9 @@ use crate::table::Table;
 pub(crate) struct Order<'a> {
     /// The version of the change; if absent, the node's next one.
     pub version: Option<Version>,
-    /// The entry of the cluster's order, and its result.
+    /// The Raft log entry, and its result.
     pub entry: Option<(&'a Applied, &'a AppliedResult)>,
-    /// The change is refused unless these names still denote the same databases.
+    /// The change is rejected unless these names still denote the same databases.
     pub pins: &'a [DatabasePin],
     /// The change, for the record of an open migration.
     pub change: Option<(&'a Change, Author)>,

@@ -1,4 +1,4 @@
-//! Sums of values, by which nodes compare their data.
+//! Digests of values, by which nodes compare their data.
 
 pub mod cache;
 
@@ -38,8 +38,8 @@ pub fn hash_of_field(column: &ColumnDef) -> u64 {
     XxHash3_64::oneshot(&name)
 }
 
-/// Passes on the sums of rows, each for one series and hour. `series` and `fields` are the hashes by series and column
-/// number.
+/// Calls `visit` with the digests of rows, each for one series and hour. `series` and `fields` are the hashes by
+/// series and column number.
 pub fn visit_sums(
     rows: &Rows,
     series: &[u64],

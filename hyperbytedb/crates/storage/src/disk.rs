@@ -1,4 +1,4 @@
-//! Checks whether the disks have room for more points.
+//! Checks whether the disks have space for more points.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ const LOOK: Duration = Duration::from_millis(500);
 /// A disk with less free space than required.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the disk of {} has {} MiB free, less than {} (storage.disk_min_free_mb): writes are refused until there is room",
+    "the disk of {} has {} MiB free, less than {} (storage.disk_min_free_mb): writes are rejected until space is freed",
     .directory.display(), .free_bytes >> 20, .free_bytes_min >> 20
 )]
 pub struct DiskFull {

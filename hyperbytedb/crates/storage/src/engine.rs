@@ -102,7 +102,7 @@ impl Engine {
     /// Opens the engine: reads the catalog, replays the WAL and starts the threads.
     ///
     /// # Errors
-    /// When a directory cannot be used, or the catalog or the WAL is damaged.
+    /// When a directory cannot be used, or the catalog or the WAL is corrupt.
     pub fn open(config: EngineConfig) -> Result<Self> {
         Self::open_with(config, Environment::default())
     }
@@ -230,7 +230,7 @@ impl Engine {
     /// of as few as the maximum size allows. Writes continue meanwhile.
     ///
     /// # Errors
-    /// When a file is damaged, or one or the catalog cannot be written; nothing is lost
+    /// When a file is corrupt, or one or the catalog cannot be written; nothing is lost
     /// then.
     pub fn compact(&self, database: Option<&str>) -> Result<()> {
         self.compact_some(|table| database.is_none_or(|name| name == table.name().database))
@@ -256,7 +256,7 @@ impl Engine {
     /// have no other points.
     ///
     /// # Errors
-    /// When a file is damaged or the catalog cannot be written.
+    /// When a file is corrupt or the catalog cannot be written.
     pub fn expire(&self) -> Result<()> {
         expire(&self.state, Gone::DeletedOrExpired).1
     }
@@ -311,7 +311,7 @@ impl Engine {
         self.state.disks.full()
     }
 
-    /// The number of series in a database, and of values of a tag in a measurement, from which on new ones are refused;
+    /// The maximum number of series in a database, and of values of a tag in a measurement;
     /// 0 means no limit.
     #[must_use]
     pub fn series_limits(&self) -> (usize, usize) {

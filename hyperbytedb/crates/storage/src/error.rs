@@ -21,7 +21,7 @@ pub enum StorageError {
     #[error("continuous query not found: {0}")]
     ContinuousQueryNotFound(String),
     #[error(
-        "continuous query {0} is being backfilled already: SHOW BACKFILLS says how far it is, KILL BACKFILL cancels it"
+        "continuous query {0} is being backfilled already: SHOW BACKFILLS shows its progress, KILL BACKFILL cancels it"
     )]
     BackfillRuns(String),
     #[error("no backfill of continuous query {0} is running")]
@@ -38,7 +38,9 @@ pub enum StorageError {
     InvalidPolicy(String),
     #[error("database {0:?} already exists: drop or rename it first")]
     DatabaseExists(String),
-    #[error("measurement {0:?} was renamed meanwhile: SHOW MEASUREMENTS lists the current names")]
+    #[error(
+        "measurement {0:?} was renamed concurrently: SHOW MEASUREMENTS lists the current names"
+    )]
     RenamedMeanwhile(String),
     #[error("database {0:?} was renamed or dropped during the request: try again")]
     DatabaseReplaced(String),
@@ -46,10 +48,10 @@ pub enum StorageError {
         "database {database:?} has {limit} old names whose writes are forwarded: free some with DROP DATABASE"
     )]
     TooManyOldNames { database: String, limit: usize },
-    #[error("a continuous query that uses this name was changed meanwhile: try again")]
+    #[error("a continuous query that uses this name was changed concurrently: try again")]
     QueryChanged,
     #[error(
-        "database {database:?} has had {limit} renames of measurements: copy this one with SELECT INTO"
+        "database {database:?} has reached the limit of {limit} measurement renames: use SELECT INTO instead"
     )]
     TooManyRenames { database: String, limit: usize },
     /// The memory for unflushed points is full and the flush has not caught up. Clients know this text and retry.
@@ -67,7 +69,7 @@ pub enum StorageError {
         message: String,
     },
     #[error(
-        "file {path} is damaged: {message}; restore it from a backup, or remove it with what it holds"
+        "file {path} is corrupt: {message}; restore it from a backup, or remove it and lose its points"
     )]
     Damaged { path: PathBuf, message: String },
     #[error(
@@ -75,14 +77,14 @@ pub enum StorageError {
          settings"
     )]
     Elsewhere { files: usize },
-    #[error("the log entry {sequence} is damaged: {message}")]
+    #[error("WAL entry {sequence} is corrupt: {message}")]
     DamagedLog { sequence: u64, message: String },
     #[error(
         "the WAL in {path} cannot be read: {message}. Nothing was removed. Move that directory away to start \
          without the points that were not in a data file yet; in a cluster, other nodes restore them"
     )]
     UnreadableLog { path: PathBuf, message: String },
-    #[error("the record of {what} is damaged: {message}")]
+    #[error("the record of {what} is corrupt: {message}")]
     DamagedRecord { what: String, message: String },
     #[error(
         "the catalog has format {format}, but this version only supports formats up to {known}: it was written \
@@ -104,26 +106,26 @@ pub enum StorageError {
     )]
     NoFiles { path: PathBuf },
     #[error(
-        "there is no catalog in {meta}, but there are points in {holds}, which a start without the catalog \
+        "there is no catalog in {meta}, but there are points in {holds}, which starting without the catalog \
          would remove: is the disk of storage.meta_dir mounted, and is the path correct? If the catalog is \
          lost, `hyperbytedb recover --from files` rebuilds it from the data files and the WAL"
     )]
     LostCatalog { meta: PathBuf, holds: PathBuf },
     /// The catalog lacks records that were written to it.
     #[error(
-        "the catalog in {path} is damaged: {message}. Nothing was removed. `hyperbytedb recover --from files` \
+        "the catalog in {path} is corrupt: {message}. Nothing was removed. `hyperbytedb recover --from files` \
          rebuilds it from the data files, the WAL and its readable parts. A cluster node can instead start \
          with storage.data_dir, storage.wal_dir and storage.meta_dir all empty, and gets its data from the \
          other nodes"
     )]
     DamagedCatalog { path: PathBuf, message: String },
-    #[error("a node runs in {path}: stop it first")]
+    #[error("a node is running in {path}: stop it first")]
     NodeRuns { path: PathBuf },
     #[error("the storage engine has stopped: {0}")]
     Stopped(String),
     #[error("invalid regular expression {pattern}: {message}")]
     Regex { pattern: String, message: String },
-    #[error("entry {position} of the log of node {node} is damaged: {message}")]
+    #[error("WAL entry {position} from node {node} is corrupt: {message}")]
     DamagedEntry {
         node: u64,
         position: u64,
@@ -131,10 +133,10 @@ pub enum StorageError {
     },
     /// Another node accepted the write after a schema change that this node has not applied yet.
     #[error(
-        "this node has applied schema changes up to {applied}, and the write needs those up to {needed}; try again"
+        "the schema on this node is at index {applied}, but the write needs index {needed}; try again"
     )]
     SchemaBehind { needed: u64, applied: u64 },
-    #[error("a point of {bytes} bytes is too large for a cluster, where one may have {limit}")]
+    #[error("a point of {bytes} bytes is too large for a cluster: the limit is {limit}")]
     PointTooLarge { bytes: usize, limit: usize },
     #[error("{0}")]
     Migration(#[from] MigrationError),
@@ -152,14 +154,14 @@ pub enum MigrationError {
     #[error("a client has dropped {0} here, so the migration no longer copies into it")]
     DroppedByClient(String),
     #[error(
-        "another `hyperbytedb migrate run` has begun to copy database {0:?}: let that one finish"
+        "another `hyperbytedb migrate run` has started copying database {0:?}: let that one finish"
     )]
     LaterRun(String),
-    #[error("a client has changed the schema meanwhile: try again")]
+    #[error("a client changed the schema concurrently: try again")]
     SchemaChanged,
     #[error("database {0:?} is being migrated: rename after `hyperbytedb migrate finish`")]
     Rename(String),
-    #[error("this node has had {0} migrations, which is the limit: use `hyperbytedb import`")]
+    #[error("this node has reached the limit of {0} migrations: use `hyperbytedb import`")]
     TooMany(u32),
 }
 

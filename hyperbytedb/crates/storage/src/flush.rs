@@ -1,7 +1,7 @@
 //! The flush: writes everything that is in memory at one position of the WAL into files.
 //!
 //! A flush freezes all memtables at one position, merges the runs of each table a few series at a time, and writes
-//! files that are cut by time. One catalog transaction then records the files, the new series and columns, and the
+//! files that are split by time. One catalog transaction then records the files, the new series and columns, and the
 //! position. Only after that transaction may the WAL be truncated.
 //!
 //! If a file cannot be written, the flush removes the files that it has written so far. The points stay in memory and
@@ -25,7 +25,7 @@ use crate::error::Result;
 use crate::flush::freeze::Frozen;
 use crate::state::EngineState;
 
-/// The number of measurements from which on a flush writes several at once, and how many.
+/// A flush of at least this many tables writes them in parallel, with `THREADS` threads.
 const TABLES_MANY: usize = 8;
 const THREADS: usize = 4;
 

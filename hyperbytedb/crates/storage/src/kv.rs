@@ -89,7 +89,7 @@ fn failed(
     }
 }
 
-/// The error for a database that has lost records; its text names the way to recover.
+/// The error for a database that has lost records; its message explains how to recover.
 fn damaged(purpose: Purpose, path: &Path, message: String) -> StorageError {
     match purpose {
         Purpose::Metadata => StorageError::DamagedCatalog {
@@ -129,7 +129,7 @@ fn exists(path: &Path, purpose: Purpose) -> Result<bool> {
     }
 }
 
-/// Checks the files that RocksDB reads first. Damaged files of a WAL are copied, since RocksDB skips what it cannot
+/// Checks the files that RocksDB reads first. Corrupt files of a WAL are copied, since RocksDB skips what it cannot
 /// read and continues. A catalog must not lose any record.
 fn check_files(path: &Path, purpose: Purpose) -> Result<()> {
     let fail = |error| StorageError::io("cannot read", path, error);
@@ -137,10 +137,10 @@ fn check_files(path: &Path, purpose: Purpose) -> Result<()> {
         match purpose {
             Purpose::Log => rocksdb_files::keep_and_mend(&file, &damage)
                 .map_err(|error| StorageError::io("cannot keep a copy of", &file, error))?,
-            // If RocksDB skips other records, the count of transactions tells.
+            // If RocksDB skips other records, the transaction count reveals it.
             Purpose::Metadata if damage.endless.is_empty() => {}
             Purpose::Metadata => {
-                let message = format!("{} is damaged", file.display());
+                let message = format!("{} is corrupt", file.display());
                 return Err(damaged(purpose, path, message));
             }
         }
@@ -152,7 +152,7 @@ impl Kv {
     /// Opens or creates the database in `path`.
     ///
     /// # Errors
-    /// When the directory cannot be used or is damaged.
+    /// When the directory cannot be used or is corrupt.
     pub fn open(path: &Path, purpose: Purpose, faults: Arc<dyn FaultInjector>) -> Result<Self> {
         std::fs::create_dir_all(path)
             .map_err(|error| StorageError::io("cannot create directory", path, error))?;
@@ -178,7 +178,7 @@ impl Kv {
     }
 
     /// Opens the database in `path` for reading while nobody writes to it, or returns `None` if there is none. Nothing
-    /// on disk changes, even if the database is damaged.
+    /// on disk changes, even if the database is corrupt.
     ///
     /// # Errors
     /// When it cannot be read.
@@ -200,12 +200,12 @@ impl Kv {
         }))
     }
 
-    /// Rebuilds a damaged database in `path` from the records that can still be read.
+    /// Rebuilds a corrupt database in `path` from the records that can still be read.
     ///
     /// # Errors
     /// When no record can be read.
     pub fn repair(path: &Path, purpose: Purpose) -> Result<()> {
-        let fail = |error| StorageError::io("cannot mend", path, error);
+        let fail = |error| StorageError::io("cannot repair", path, error);
         for (file, damage) in rocksdb_files::damaged_in(path).map_err(fail)? {
             rocksdb_files::keep_and_mend(&file, &damage).map_err(fail)?;
         }

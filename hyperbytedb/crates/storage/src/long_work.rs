@@ -16,7 +16,7 @@ const TURN: Duration = Duration::from_micros(200);
 const BACKGROUND_TURN: Duration = Duration::from_millis(4);
 const BACKGROUND_PAUSE: Duration = Duration::from_millis(20);
 
-/// The number of times that a long query has waited for its processor for a turn or longer.
+/// The number of times that a long query has waited for its processor for a time slice or longer.
 static WAITS: AtomicU64 = AtomicU64::new(0);
 
 #[derive(Clone, Copy)]
@@ -57,7 +57,7 @@ pub fn seek_idle_processor() {
     std::thread::sleep(Duration::from_micros(1));
 }
 
-/// Yields to other threads if the turn of this one is over. Long loops call it now and then, without holding a lock.
+/// Yields to other threads if its time slice is over. Long loops call it periodically, without holding a lock.
 pub fn yield_if_due() {
     match CURRENT.get() {
         Turn::Long { began } if began.elapsed() >= TURN => {

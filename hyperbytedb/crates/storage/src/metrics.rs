@@ -22,7 +22,7 @@ pub const VERSIONS_BEYOND_CLOCK: &str = "hyperbytedb_versions_beyond_clock_total
 
 pub const FILES_PUT_ASIDE: &str = "hyperbytedb_files_put_aside_total";
 
-/// Counts a damaged file that was quarantined.
+/// Counts a corrupt file that was quarantined.
 pub(crate) fn file_put_aside() {
     counter!(FILES_PUT_ASIDE).increment(1);
 }
@@ -35,7 +35,7 @@ pub(crate) fn file_scrubbed(bytes: u64) {
     counter!(SCRUB_BYTES).increment(bytes);
 }
 
-/// Counts a file that was found damaged or missing.
+/// Counts a file that was found corrupt or missing.
 pub(crate) fn file_damaged() {
     counter!(FILES_DAMAGED).increment(1);
 }
@@ -133,7 +133,7 @@ pub(crate) fn wal_commit(entries: usize, bytes: usize, took: Duration, stored: b
     histogram!(WAL_COMMIT_ENTRIES).record(entries as f64);
 }
 
-/// Counts a write that found no room in memory.
+/// Counts a write that was rejected because the memtables are full.
 pub(crate) fn write_refused() {
     counter!(WRITES_REFUSED).increment(1);
 }

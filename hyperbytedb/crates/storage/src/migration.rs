@@ -1,9 +1,9 @@
 //! Verification of a migration: whether this node holds what the other server holds, and if not, why.
 //!
-//! Versions tell where each value came from (`clock/migrated.rs`), so a difference that a client has caused is told
-//! from a loss. `digests` sums up a range of time by origin, which settles the usual case without moving any points.
-//! Where the sums differ, `compare` looks up each value of the other server, and `surplus` finds the copied values
-//! that it no longer has. Values are read as they were written, without the casts of `ALTER FIELD`.
+//! Versions show where each value came from (`clock/migrated.rs`), which distinguishes a client's change from a loss.
+//! `digests` hashes a time range by origin, which decides the usual case without moving any points. Where the digests
+//! differ, `compare` looks up each value of the other server, and `surplus` finds the copied values that it no longer
+//! has. Values are read as they were written, without the casts of `ALTER FIELD`.
 
 mod compare;
 mod digests;
@@ -90,7 +90,7 @@ fn tables(state: &EngineState, scope: &Scope) -> Result<Vec<Arc<Table>>> {
     Ok(tables)
 }
 
-/// Returns true if a file with points of a scope is missing or cut off.
+/// Returns true if a file with points of a scope is missing or truncated.
 pub(crate) fn has_lost_files(state: &EngineState, scope: &Scope) -> Result<bool> {
     let tables = tables(state, scope)?;
     let files = tables.iter().flat_map(|table| table.files());

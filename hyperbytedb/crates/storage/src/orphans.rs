@@ -77,7 +77,7 @@ fn put_aside(state: &EngineState, store: &LocalStore, path: &str) -> Result<Stri
         .open(&from)
         .and_then(|file| file.set_modified(system_time(state.clock.now_ns())))
         .and_then(|()| std::fs::rename(&from, to))
-        .map_err(|error| StorageError::io("cannot put aside file", from, error))?;
+        .map_err(|error| StorageError::io("cannot rename orphaned file", from, error))?;
     Ok(aside)
 }
 

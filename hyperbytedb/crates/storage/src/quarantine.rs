@@ -1,4 +1,4 @@
-//! The quarantine for damaged files on a node of a cluster. Other nodes hold the same points: the catalog drops the
+//! The quarantine for corrupt files on a cluster node. Other nodes hold the same points: the catalog drops the
 //! files, and anti-entropy brings the points back. The files stay on disk under another name.
 
 use std::fs::File;
@@ -15,15 +15,15 @@ use crate::table::Table;
 
 /// The error of Linux for an unreadable sector (`EIO`).
 const DISK_FAILED: i32 = 5;
-/// The ending of a quarantined file.
+/// The file name suffix of a quarantined file.
 const ENDING: &str = ".damaged";
 
-/// Looks for files that are missing or have the wrong length, at startup. In a cluster they are quarantined; a node on
-/// its own only records the damage.
+/// At startup, finds files that are missing or have the wrong length. In a cluster they are quarantined; a standalone
+/// node only records the corruption.
 ///
 /// # Errors
-/// When the whole directory is empty, since a disk that is not mounted must not cost the copy on it, or when the
-/// catalog cannot be written.
+/// When the catalog cannot be written, or the whole directory is empty: an unmounted disk must not cause all its
+/// files to be dropped.
 pub(crate) fn check_lengths(state: &EngineState) -> Result<()> {
     let tables = state.tables();
     if tables.iter().any(|table| !table.read().files.is_empty()) {
@@ -43,7 +43,7 @@ pub(crate) fn check_lengths(state: &EngineState) -> Result<()> {
     Ok(())
 }
 
-/// Fails when the data directory is empty: a disk that is not mounted must not cost the copy on it.
+/// Fails when the data directory is empty: an unmounted disk must not cause all its files to be dropped.
 fn check_mounted(state: &EngineState) -> Result<()> {
     let root = state.data.store().path("");
     let mut entries = std::fs::read_dir(&root)
@@ -124,7 +124,7 @@ fn put_aside(state: &EngineState, table: &Table, file: &FileHandle, reason: &str
     }
     let mut changes = CatalogTransaction::default();
     changes.forget_file(&table.stored, file);
-    // The node must be filled before it answers again, since its answers would be incomplete.
+    // The node must sync before it serves queries again, since its results would be incomplete.
     changes.syncing(true);
     state.catalog.commit(changes)?;
     table.write().files.retain(|other| other.id != file.id);

@@ -62,7 +62,7 @@ pub fn data_type_of(field_type: FieldType) -> DataType {
     }
 }
 
-/// Appends a range of rows to rising ones, extending the last one if they are adjacent.
+/// Appends a range of rows to an ascending list, extending the last one if they are adjacent.
 pub fn push_range(ranges: &mut Vec<Range<usize>>, range: Range<usize>) {
     match ranges.last_mut() {
         _ if range.is_empty() => {}
@@ -214,7 +214,7 @@ impl Rows {
         })
     }
 
-    /// The rows of some rising ranges that do not overlap, with all columns, or with the wanted ones that have a value
+    /// The rows of some sorted, disjoint ranges, with all columns, or with the wanted ones that have a value
     /// in these rows. Contiguous rows are not copied.
     #[must_use]
     pub fn ranges(&self, ranges: &[Range<usize>], wanted: Option<&[ColumnId]>) -> Rows {
@@ -276,7 +276,7 @@ impl Rows {
             places.iter().map(|row| versions[*row as usize]).collect()
         };
         let columns = self.select_columns(wanted).filter_map(|column| {
-            // `take` fails only for places outside of the array, and these are inside.
+            // `take` fails only for indices outside of the array, and these are inside.
             let values = take(&column.values, &indices, None).ok()?;
             (values.null_count() < values.len()).then(|| Column {
                 id: column.id,

@@ -1,4 +1,4 @@
-//! The scrubber reads every file against its checksums once a week, so that a damaged byte is found while another copy
+//! The scrubber reads every file against its checksums once a week, so that a corrupt byte is found while another copy
 //! exists, and not years later by a query.
 
 use std::sync::Arc;
@@ -14,7 +14,7 @@ const WEEK_NS: i64 = 7 * 24 * 3_600_000_000_000;
 const LOOK: Duration = Duration::from_secs(600);
 /// Bytes read per second, since others need the disk, too.
 const PACE: u64 = 32 << 20;
-/// Spreads the turns of consecutive numbers over the week (Knuth's multiplicative hash).
+/// Spreads the scrub times of consecutive file ids over the week (Knuth's multiplicative hash).
 const SPREAD: u64 = 0x9E37_79B9_7F4A_7C15;
 
 /// Reads files when they are due, until told to stop.
@@ -29,7 +29,7 @@ pub(crate) fn scrub_loop(state: &EngineState) {
 }
 
 /// Reads the files that were due within a range of time (nanoseconds, the start excluded); returns how many are
-/// damaged.
+/// corrupt.
 fn scrub(state: &EngineState, time: (i64, i64)) -> u64 {
     let mut damaged = 0;
     for table in state.tables() {
@@ -63,7 +63,7 @@ fn is_well(state: &EngineState, table: &Arc<Table>, file: &Arc<FileHandle>) -> b
     false
 }
 
-/// Returns true if a file's moment of the week lies within a range of time.
+/// Returns true if a file's weekly scrub time lies within a range of time.
 fn has_turn(id: u64, (after, until): (i64, i64)) -> bool {
     let turn = (id.wrapping_mul(SPREAD) % WEEK_NS.unsigned_abs()).cast_signed();
     let weeks = |time: i64| (time - turn).div_euclid(WEEK_NS);

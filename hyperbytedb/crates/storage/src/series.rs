@@ -25,7 +25,7 @@ pub type SeriesId = u32;
 
 /// All series of one measurement.
 ///
-/// Keys lie end to end in one buffer: a series costs its key, 8 bytes of offset, a 4-byte slot of the hash table, and
+/// Keys are contiguous in one buffer: a series costs its key, 8 bytes of offset, a 4-byte slot of the hash table, and
 /// its part of the tag index.
 #[derive(Debug, Clone)]
 pub struct SeriesIndex {

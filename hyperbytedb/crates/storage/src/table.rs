@@ -106,7 +106,7 @@ impl Table {
         &self.stored.policy
     }
 
-    /// Takes over what the record of its database says about the table.
+    /// Updates the table's name and declared types from its database record.
     pub(crate) fn follow(&self, database: &Database) {
         *self.name.write() = Arc::new(database.current_name_of(&self.stored));
         let types = database.declared_types.get(&self.stored.measurement);
@@ -117,7 +117,7 @@ impl Table {
         self.inner.read()
     }
 
-    /// As [`Table::read`], but returns `None` if a writer holds the lock until then.
+    /// As [`Table::read`], but returns `None` if a writer holds the lock until the deadline.
     pub(crate) fn try_read_until(&self, until: Instant) -> Option<RwLockReadGuard<'_, TableInner>> {
         self.inner.try_read_until(until)
     }

@@ -55,7 +55,9 @@ impl Worker {
                 let _on_panic = PanicReport { name, panicked };
                 run();
             })
-            .map_err(|error| StorageError::Stopped(format!("no thread {name}: {error}")))?;
+            .map_err(|error| {
+                StorageError::Stopped(format!("cannot start thread {name}: {error}"))
+            })?;
         Ok(Self(thread))
     }
 
@@ -94,7 +96,7 @@ pub(crate) fn apart<T: Send>(
     })
 }
 
-/// Wakes threads that look for work at intervals, and stops them.
+/// Wakes threads that poll for work at intervals, and stops them.
 #[derive(Default)]
 pub(crate) struct Signal {
     calls: Mutex<u64>,
@@ -118,12 +120,12 @@ impl Signal {
         self.stopped.load(Ordering::Acquire)
     }
 
-    /// The number of calls so far. A thread that reads it, looks for work and then waits misses no call.
+    /// The number of notifications so far. A thread that reads it, polls for work and then waits misses none.
     pub fn calls(&self) -> u64 {
         *self.calls.lock()
     }
 
-    /// Waits until there were more than `calls` calls, or for `time`.
+    /// Waits until the notification count exceeds `calls`, or for `time`.
     pub fn wait(&self, calls: u64, time: Duration) {
         let mut now = self.calls.lock();
         if *now == calls && !self.is_stopped() {

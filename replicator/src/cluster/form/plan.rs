@@ -54,7 +54,7 @@ pub enum Step {
     Initialize,
     /// The others have a cluster without this identity: discard it.
     GiveUp,
-    /// An operator must act; the sentences say how.
+    /// An operator must act; the messages say how.
     Refuse(Vec<String>),
 }
 
@@ -84,8 +84,8 @@ fn search(view: &View<'_>) -> Step {
     match view.has_asked_all && view.searched_ms >= SEARCHED_MS {
         false => Step::Wait,
         true => Step::Refuse(vec![
-            "it belonged to one and has lost Raft's log (cluster.replicator_dir), and no reachable node still \
-             has its own: start the others. If all have lost it, run hyperbytedb-replicator \
+            "it was a cluster member but has lost its Raft log (cluster.replicator_dir), and no reachable node \
+             still has one: start the other nodes. If all have lost their Raft logs, run hyperbytedb-replicator \
              --force-new-cluster on a node that has all data, and start the others with empty directories"
                 .to_string(),
         ]),
@@ -137,9 +137,9 @@ fn found_alone(view: &View<'_>) -> Step {
     let others = view.peers.iter();
     let refused: Vec<String> = others
         .filter_map(|peer| match peer.phase {
-            RaftPhase::Undecided if peer.has_schema => Some(refuse(peer, "has some, too")),
+            RaftPhase::Undecided if peer.has_schema => Some(refuse(peer, "also has some")),
             RaftPhase::Undecided => None,
-            _ => Some(refuse(peer, "belongs to a cluster already")),
+            _ => Some(refuse(peer, "already belongs to a cluster")),
         })
         .collect();
     match (refused.is_empty(), has_majority(view)) {
@@ -186,8 +186,8 @@ fn difference(view: &View<'_>, peer: &PeerView) -> String {
         }
     };
     format!(
-        "{} is configured for the nodes {}, this one for {}: only there {}, only here {}; make \
-         cluster.peers and cluster.cluster_addr agree",
+        "{} is configured with the nodes {}, but this node with {} (only on the peer: {}; only on this node: {}); \
+         make cluster.peers and cluster.cluster_addr agree",
         peer.address,
         theirs.join(", "),
         own.join(", "),
@@ -329,7 +329,7 @@ mod tests {
         assert_eq!(step(&back), Step::Wait);
         back.searched_ms = SEARCHED_MS;
         let Step::Refuse(told) = step(&back) else {
-            panic!("it says nothing");
+            panic!("expected an error message");
         };
         assert!(told[0].contains("--force-new-cluster"), "{told:?}");
         let mut other = peer("a", Undecided);
@@ -370,9 +370,12 @@ mod tests {
         other.peers = vec!["b".into(), "d".into()];
         other.seed_hash = 1;
         let Step::Refuse(told) = step(&view(&seeds, Undecided, &[other.clone()])) else {
-            panic!("it founds");
+            panic!("expected the bootstrap to be blocked");
         };
-        assert!(told[0].contains("only there d, only here c"), "{told:?}");
+        assert!(
+            told[0].contains("only on the peer: d; only on this node: c"),
+            "{told:?}"
+        );
         other.phase = Founding;
         other.founding_hash = 1;
         assert_eq!(step(&view(&seeds, Founding, &[other])), Step::Wait);

@@ -240,7 +240,7 @@ async fn take(
     log.clear()?;
     identity.save(directory).map_err(|error| {
         format!(
-            "the identity cannot be written to {}: {error}",
+            "cannot write the Raft identity to {}: {error}",
             directory.display()
         )
     })?;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A node that was heard recently.
+/// A node with a recent heartbeat.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Candidate {
     pub address: String,
@@ -23,7 +23,7 @@ pub struct View {
     pub nodes: BTreeMap<u64, String>,
     /// The number of Raft log entries that each learner lacks.
     pub behind: BTreeMap<u64, u64>,
-    /// The nodes that were heard recently, including the leader itself.
+    /// The nodes with a recent heartbeat, including the leader itself.
     pub heard: Vec<Candidate>,
     /// Addresses that may belong to the cluster, because they are configured or were added.
     pub allowed: BTreeSet<String>,
@@ -280,6 +280,6 @@ mod tests {
         view.may_drop_founders = true;
         assert_eq!(step(&view), Step::SetVoters([1, 2].into()));
         view.heard.clear();
-        assert_eq!(step(&view), Step::Wait, "most are kept, or nothing is done");
+        assert_eq!(step(&view), Step::Wait, "a majority must remain");
     }
 }

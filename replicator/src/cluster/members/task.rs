@@ -28,7 +28,7 @@ const DATABASE_SILENT: Duration = Duration::from_secs(10);
 const HANDING_OVER: Duration = Duration::from_secs(8);
 /// Shortest interval between two handovers, because the next leader may be no better.
 const HAND_OVER_EACH: Duration = Duration::from_secs(10);
-/// Time after which all running founders have sent a Hello.
+/// Time after which all running founders have sent a heartbeat.
 const FOUNDERS_SHOWN: Duration = Duration::from_secs(10);
 
 /// Changes the members while this node leads. Never returns.
@@ -73,7 +73,7 @@ pub async fn run(node: Arc<Node>) {
         match done {
             Ok(Ok(())) => {}
             Ok(Err(error)) => tracing::warn!("cannot change the members: {error}"),
-            Err(_) => tracing::warn!("changing the members is taking long; checking again"),
+            Err(_) => tracing::warn!("the membership change timed out; checking again"),
         }
     }
 }
@@ -92,12 +92,12 @@ fn unfit(node: &Node, silent: Duration) -> Option<String> {
         ));
     }
     if silent >= DATABASE_SILENT {
-        return Some("the database of this node does not answer".to_string());
+        return Some("the database of this node does not respond".to_string());
     }
     let has_database = node.observed.state.borrow().is_some();
     let has_better = fitness::has_better(&introduction(node), &node.heard_of_cluster());
     (has_database && has_better).then(|| {
-        "entries are missing here that others have: continuous queries would miss points"
+        "this node lacks entries that its peers have, so continuous queries would miss points"
             .to_string()
     })
 }
@@ -173,7 +173,7 @@ fn view_of(node: &Node, raft: &Raft, since: Instant, seen: &BTreeSet<u64>) -> Vi
     });
     let may_drop_founders = is_founding && since.elapsed() >= FOUNDERS_SHOWN && node.founded_here();
     if may_drop_founders {
-        // Founders that were heard at any time count, too.
+        // Founders that have ever sent a heartbeat count, too.
         let shown = membership.nodes().filter(|(id, _)| seen.contains(id));
         let known: Vec<u64> = heard.iter().map(|heard| heard.raft_id).collect();
         let shown = shown.filter(|(id, _)| !known.contains(id));
@@ -309,7 +309,9 @@ async fn ask_others(node: &Arc<Node>) {
         let request = node.directory.request(request, Duration::from_secs(2));
         match calls.campaign(request).await {
             Ok(_) => return,
-            Err(error) => tracing::warn!(address, %error, "node does not take over leadership"),
+            Err(error) => {
+                tracing::warn!(address, %error, "cannot transfer leadership to this peer")
+            }
         }
     }
 }

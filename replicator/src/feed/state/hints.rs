@@ -1,4 +1,4 @@
-//! The feed's view of the hint log: the entries to write to it, send from it and remove from it.
+//! The queue's view of the hint log: the entries to write to it, send from it and remove from it.
 
 use bytes::Bytes;
 use proto::frame::Frame;
@@ -6,10 +6,10 @@ use proto::frame::Frame;
 use super::{Content, Cursor, Feed, Held, HintWork, Next, Range, cost, first_above};
 
 impl Feed {
-    /// The next step for a peer, from the frames that were read as [`Next::ReadHints`] asked. Returns [`Next::Wait`] if
-    /// the feed has changed since, or if there were no frames. Ask again at once in that case.
+    /// The next step for a peer, from the frames that were read for [`Next::ReadHints`]. Returns
+    /// [`Next::Wait`] if the queue has changed since, or if there were no frames. Call again at once then.
     pub fn of_hints(&mut self, name: &str, after: u64, through: u64, frames: Vec<Frame>) -> Next {
-        // The limits may have cut the hint log while it was read.
+        // The limits may have truncated the hint log while it was read.
         let is_whole = self.hints.is_some_and(|range| range.from <= after);
         let Some(cursor) = self.peers.get_mut(name) else {
             return Next::Wait;
@@ -35,8 +35,8 @@ impl Feed {
         batch.into_next()
     }
 
-    /// The next frames for the hint log, of about `bytes_max` bytes. With `foreign`, the work may have no frames, and
-    /// only extend the range over entries of other nodes.
+    /// The next frames for the hint log, of about `max_bytes` bytes. With `include_foreign`, the batch may have no
+    /// frames, and only extend the range over entries of other nodes.
     #[must_use]
     pub fn hint_work(&self, bytes_max: usize, foreign: bool) -> Option<HintWork> {
         let hinting = self.peers.values().filter(|cursor| cursor.is_hinting);
@@ -52,7 +52,7 @@ impl Feed {
             );
         };
         if begin < held.from {
-            // Extends the range downwards in one piece, once the WAL was read that far.
+            // Extends the range downwards in one batch, once the WAL was read that far.
             return (self.taken >= held.from).then(|| self.below(begin, held));
         }
         if held.through < self.floor {

@@ -274,7 +274,7 @@ impl World {
             Step::WipePeer(peer) => {
                 self.peers.insert(PEERS[peer], Receiver::default());
                 self.wiped.insert(PEERS[peer]);
-                // The peer's next Hello reports another catalog.
+                // The peer's next heartbeat reports another catalog.
                 self.asked.remove(PEERS[peer]);
                 self.read.remove(PEERS[peer]);
             }
@@ -303,7 +303,7 @@ impl World {
                     "{position} of {acknowledged} is neither at {peer} nor hinted"
                 );
             }
-            assert_eq!(receiver.gaps, [], "{peer} was told of a gap");
+            assert_eq!(receiver.gaps, [], "{peer} has a gap");
         }
     }
 
@@ -321,7 +321,11 @@ impl World {
             if is_all && PEERS.iter().all(|peer| self.feed.is_current(peer)) {
                 return;
             }
-            assert!(round < 9_999, "it never ends: {:?}", self.feed);
+            assert!(
+                round < 9_999,
+                "replication does not converge: {:?}",
+                self.feed
+            );
         }
     }
 }
@@ -441,7 +445,7 @@ fn hints_that_were_cut_are_a_gap_for_those_behind() {
             entry: World::entry(4),
         }]
     };
-    // The hints were cut during the read: the peer learns about the gap before it receives the rest.
+    // The hints were dropped during the read: the peer learns about the gap before it receives the rest.
     assert_eq!(feed.of_hints("a", 0, 5, rest()), Next::Wait);
     assert_eq!(feed.next("a", 1000), wanted(3));
     let batch = sent(feed.of_hints("a", 3, 5, rest()));
@@ -461,7 +465,11 @@ fn what_waits_in_the_hint_log_has_waited_since_it_was_written() {
     let mut feed = Feed::new(LIMITS, 5, Some(held));
     feed.add_peer("a", Cursor::default());
     assert_eq!(feed.below_memory(), [("a".to_string(), 0)]);
-    assert_eq!(feed.lacks_since("a"), None, "nobody has looked yet");
+    assert_eq!(
+        feed.lacks_since("a"),
+        None,
+        "the hint log has not been read yet"
+    );
     feed.note_hinted("a", 7000);
     assert_eq!(feed.lacks_since("a"), Some(7000));
     feed.refused("a", 5);

@@ -141,7 +141,7 @@ struct Failing {
 impl RaftDisk for Failing {
     fn write(&self, batch: Batch) -> std::result::Result<(), String> {
         match self.fails.load(Ordering::Relaxed) {
-            true => Err("no more room".into()),
+            true => Err("no space left".into()),
             false => self.disk.write(batch),
         }
     }
@@ -173,7 +173,7 @@ async fn after_a_failed_write_nothing_is_written_any_more() {
         fatal
             .borrow()
             .as_ref()
-            .is_some_and(|told| told.contains("no more room"))
+            .is_some_and(|told| told.contains("no space left"))
     );
     // The disk works again, but its content is unknown.
     disk.fails.store(false, Ordering::Relaxed);

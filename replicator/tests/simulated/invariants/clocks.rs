@@ -49,7 +49,7 @@ impl Clocks {
         let (given_ms, now_ms) = (version >> VERSION_BITS, SystemWall.ms());
         let is_certain = !self.is_uncertain.load(Ordering::Relaxed);
         if is_certain && given_ms.abs_diff(now_ms) > BOUND_MS {
-            let text = format!("at {now_ms} ms node {node_id} gives a version of {given_ms} ms");
+            let text = format!("at {now_ms} ms node {node_id} assigned a version of {given_ms} ms");
             self.violation.lock().get_or_insert(text);
         }
     }

@@ -38,7 +38,7 @@ pub fn check_stored(machines: &[Machine]) {
         let (node, of) = (one.model.node_id, other.model.node_id);
         assert_eq!(
             stored, through,
-            "node {node} has not all that it says of node {of}"
+            "node {node} lacks entries below its watermark for node {of}"
         );
     }
 }
@@ -57,7 +57,7 @@ pub fn check_acknowledged(machines: &[Machine]) {
             });
             assert!(
                 own || through >= acknowledged || is_hinted,
-                "node {} has {through} of node {}, which may let go of {acknowledged}; hints: {:?}",
+                "node {} is at {through} for node {}, which may truncate up to {acknowledged}; hints: {:?}",
                 peer.model.node_id,
                 origin.model.node_id,
                 hints.map(|held| held.range),

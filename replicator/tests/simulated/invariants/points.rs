@@ -11,7 +11,7 @@ pub fn difference(machines: &[Machine]) -> Option<String> {
         let disk = machine.model.disk.lock();
         let node = machine.model.node_id;
         if disk.is_syncing || !disk.gaps.is_empty() {
-            return Some(format!("node {node} lacks something: {:?}", disk.gaps));
+            return Some(format!("node {node} is incomplete: {:?}", disk.gaps));
         }
     }
     for (origin, peer) in machines
@@ -36,9 +36,7 @@ pub fn difference(machines: &[Machine]) -> Option<String> {
                 .iter()
                 .filter(|(place, written)| other.get(place) != Some(written));
             let (node, differ) = (machine.model.node_id, differ.count());
-            return Some(format!(
-                "{differ} values of node 1 are others on node {node}"
-            ));
+            return Some(format!("{differ} values of node 1 differ on node {node}"));
         }
     }
     None

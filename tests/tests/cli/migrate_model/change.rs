@@ -11,7 +11,7 @@ pub const WRITE: u8 = 2;
 /// The policy that `CREATE DATABASE` creates.
 pub const AUTOGEN: &str = "autogen";
 
-/// The place of one value.
+/// Identifies one field value.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ValueKey {
     pub database: String,

@@ -1,6 +1,6 @@
 //! One round of 20 faults, planted after a complete migration. `migrate verify` must name each one and fail.
 //!
-//! Each fault in the data has a database of its own, and damage to files is undone after its check, so that no fault
+//! Each fault in the data has a database of its own, and file corruption is undone after its check, so that no fault
 //! can stand in for another.
 
 use std::fs;
@@ -51,10 +51,10 @@ const KINDS: [(Side, Action, &str); 11] = {
     use Action::{Add, ChangeValue, Remove};
     use Extent::{Point, Series, Shard};
     [
-        (Side::New, ChangeValue, "changed here by a client"),
-        (Side::New, Remove(Point), "deleted here by a client"),
-        (Side::New, Remove(Series), "deleted here by a client"),
-        (Side::New, Remove(Shard), "deleted here by a client"),
+        (Side::New, ChangeValue, "changed on the node by a client"),
+        (Side::New, Remove(Point), "deleted on the node by a client"),
+        (Side::New, Remove(Series), "deleted on the node by a client"),
+        (Side::New, Remove(Shard), "deleted on the node by a client"),
         (Side::Old, ChangeValue, "different"),
         (Side::Old, Add(Point), "missing"),
         (Side::Old, Add(Series), "missing"),

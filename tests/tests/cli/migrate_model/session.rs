@@ -34,7 +34,7 @@ impl Session<'_> {
         })
     }
 
-    /// The series of a statement's result, or the server's refusal.
+    /// The series of a statement's result, or the server's error.
     pub fn try_query(&self, database: &str, statement: &str) -> Result<Vec<Value>, String> {
         let target = format!("/query?db={database}&epoch=ns&q={}", encode(statement));
         let reply = self.post(&target, "");
@@ -56,7 +56,7 @@ impl Session<'_> {
         series.iter().flat_map(rows).cloned().collect()
     }
 
-    /// Returns the server's refusal unless it acknowledges the change.
+    /// Returns the server's error unless it acknowledges the change.
     pub fn try_apply(&self, change: &Change) -> Result<(), String> {
         match change {
             Change::Write(write) => {

@@ -62,7 +62,7 @@ fn add_file(dashboards: &mut Dashboards, root: &Path, path: &Path) -> Result<(),
         // Most are provisioning settings, which hold no queries.
         let text = fs::read_to_string(path)?;
         if text.contains("dashboard.grafana.app") || text.contains("schemaVersion") {
-            return Err("it is YAML; export the dashboard as JSON".into());
+            return Err("YAML is not supported; export the dashboard as JSON".into());
         }
     }
     Ok(())

@@ -40,7 +40,7 @@ struct Rejection {
 impl Rejection {
     fn advice(&self) -> &'static str {
         if is_access_denied(self.status) {
-            "; give a token that can read dashboards with --grafana-token-file"
+            "; pass a token that can read dashboards with --grafana-token-file"
         } else {
             ""
         }

@@ -1,4 +1,4 @@
-//! The connections of commands as the servers of an examination, and the user at this terminal.
+//! Adapters that give the comparison access to the servers, the clock and the terminal.
 
 use std::io::IsTerminal;
 use std::sync::Arc;
@@ -14,10 +14,10 @@ use hyper::header::USER_AGENT;
 use super::super::connection::{Connection, ConnectionError, Session};
 use super::super::output::{Failed, count, warn};
 
-/// The longest wait for the head of an answer.
+/// The timeout for the response headers.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// A server that is asked by HTTP.
+/// A server that is queried over HTTP.
 pub struct Connected {
     connection: Connection,
     session: Session,
@@ -53,11 +53,11 @@ impl Connected {
             body.extend_from_slice(bytes);
             match body.len() <= ANSWER_BYTES_MAX {
                 true => Ok(()),
-                false => Err(std::io::Error::other("the answer is too long")),
+                false => Err(std::io::Error::other("the response is too large")),
             }
         });
         if body.len() > ANSWER_BYTES_MAX {
-            // The rest of it is still on its way.
+            // The connection still has unread data, so it cannot be reused.
             self.session = self.connection.session()?;
             return Ok(None);
         }
@@ -79,21 +79,21 @@ impl Server for Connected {
     fn ask(&mut self, request: &Request) -> Result<Reply, NoReply> {
         match self.exchange(request) {
             Ok(reply) => reply.ok_or(NoReply::TooLong),
-            // Its URL is named where the command ends.
+            // The caller adds the URL to the message.
             Err(ConnectionError::Unreachable { message, .. }) => Err(NoReply::Silent(message)),
             Err(error) => Err(NoReply::Silent(error.to_string())),
         }
     }
 }
 
-/// This machine's clock, and the user, who may press ^C.
+/// The system clock, the terminal and Ctrl-C handling.
 pub struct Here {
     is_stopped: Arc<AtomicBool>,
     is_watched: bool,
 }
 
 impl Here {
-    /// With `cleans_up`, ^C does not end the process, but the examination.
+    /// With `cleans_up`, Ctrl-C stops the comparison instead of killing the process.
     ///
     /// # Errors
     /// When this process lacks resources for it.

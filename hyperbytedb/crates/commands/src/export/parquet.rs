@@ -2,14 +2,14 @@
 //!
 //! The copy has a file for each measurement and day. An export
 //!
-//! 1. notes which points of the copy may have expired in the node; these are never removed;
+//! 1. records which points of the copy may have expired in the node; these are never removed;
 //! 2. downloads the days whose points have changed or are gone, and those whose columns no longer fit the measurement's
 //!    [`Layout`], even outside of `--start` and `--end`. A download replaces the file, except for expired points;
 //! 3. rewrites the files that do not fit and that the node cannot supply;
 //! 4. fails if a file still does not fit, for instance because a type changed meanwhile.
 //!
-//! An export may be killed at any time. So the stored [`CopyState`] forgets what it knows of a file before the file is
-//! replaced, and learns it again afterwards.
+//! An export may be killed at any time. So a file's entry is removed from the stored [`CopyState`] before the file
+//! is replaced, and added again afterwards.
 
 mod day;
 mod layout;
@@ -65,7 +65,7 @@ struct CopyUpdate<'a> {
 /// Writes the days that are missing or have changed, and makes the files of each measurement agree on their columns.
 ///
 /// # Errors
-/// When the node refuses, or the location cannot be written. If a single day fails, the others are still written.
+/// When the node rejects a request, or the location cannot be written. If one day fails, the others are still written.
 pub fn write(export: &Export, location: &str, config: Option<&Path>) -> Result<(), Failed> {
     let store = Store::open(location, config)?;
     let mut state = CopyState::read(&store)?;
@@ -76,7 +76,7 @@ pub fn write(export: &Export, location: &str, config: Option<&Path>) -> Result<(
     let created = state.databases.insert(database.clone(), listing.created);
     if created.is_some_and(|created| created != listing.created) {
         return Err(format!(
-            "{location} has days of a database {database} that is gone; this is another one: export it to another place"
+            "{location} holds an export of an earlier database named {database}, which was dropped: export to another location"
         )
         .into());
     }
@@ -98,7 +98,7 @@ pub fn write(export: &Export, location: &str, config: Option<&Path>) -> Result<(
     if let Some(first) = update.kept.first() {
         let days = count(update.kept.len() as u64, "day");
         warn(&format!(
-            "the copy keeps points of {days} that the node no longer has, because they may have expired rather than \
+            "the export retains points of {days} that the node no longer has, because they may have expired rather than \
              been deleted; the first file is {first}"
         ));
     }
@@ -123,7 +123,7 @@ impl Export {
         matches(&self.retention, &file.policy) && matches(&self.measurement, &file.measurement)
     }
 
-    /// Asks the node for the time before which points of a file's policy may have expired, in nanoseconds.
+    /// Fetches the time before which points of a file's policy may have expired, in nanoseconds.
     fn expiry_now(
         &self,
         session: &mut Session,
@@ -272,7 +272,7 @@ impl<'a> CopyUpdate<'a> {
         [time].into_iter().chain(others.cloned()).collect()
     }
 
-    /// Reads the columns of the wanted files that the state does not know. Returns the errors by key.
+    /// Reads the columns of the selected files that are not cached in the state. Returns the errors by key.
     fn read_footers(&mut self, is_wanted: impl Fn(&str) -> bool) -> BTreeMap<String, Failed> {
         let mut errors = BTreeMap::new();
         for (key, file) in &self.files {
@@ -385,7 +385,7 @@ impl<'a> CopyUpdate<'a> {
             for key in keys {
                 let is_from_node = self.written.contains_key(key) && !self.kept.contains(key);
                 if is_from_node && self.is_in_node(&self.files[key]) {
-                    let error = "its columns disagree with those of other days, because the measurement changed \
+                    let error = "its schema differs from that of other days, because the measurement changed \
                                  during the export; run the command again";
                     self.report(key.clone(), &error.into());
                 } else if let Some(columns) = self.state.columns.get(key) {
@@ -399,7 +399,7 @@ impl<'a> CopyUpdate<'a> {
         }
         for (key, columns, layout) in rewrites {
             if let Err(error) = self.rewrite_file(key, &columns, layout) {
-                let error = format!("its columns disagree with those of other days: {error}");
+                let error = format!("its schema differs from that of other days: {error}");
                 self.report(key.clone(), &error.into());
             }
         }

@@ -17,7 +17,7 @@ pub struct CsvArguments {
     /// Read the file as CSV even if it is not recognized as such
     #[arg(long)]
     csv: bool,
-    /// Measurement to write to (default: the one that the file names, or else the name of the file)
+    /// Measurement to write to (default: the one named in the file, otherwise the file name)
     #[arg(long)]
     measurement: Option<String>,
     /// Columns to store as tags, such as `city,sensor` (`''` for none)
@@ -35,7 +35,7 @@ pub struct CsvArguments {
     /// Time zone of times without one, such as `Europe/Berlin` or `-05:00` (default: UTC)
     #[arg(long, value_name = "ZONE", allow_hyphen_values = true)]
     timezone: Option<String>,
-    /// Which of two equal local times is meant where the order of rows does not show it: `earlier` or `later`
+    /// How to resolve a local time that occurs twice (DST) if the row order does not decide: `earlier` or `later`
     #[arg(long, value_name = "WHICH", value_parser = parse_occurrence)]
     ambiguous_time: Option<Occurrence>,
     /// Times are periods such as `06:00-06:15`; store their start
@@ -56,7 +56,7 @@ pub struct CsvArguments {
     /// Read `(3.5)` and `3.5-` as negative numbers
     #[arg(long)]
     accounting: bool,
-    /// Texts that stand for a missing value, such as `n/a,-`
+    /// Strings to treat as missing values, such as `n/a,-`
     #[arg(long, allow_hyphen_values = true)]
     missing: Vec<String>,
     /// Types of fields, such as `code=string,count=integer`; also `float`, `unsigned` and `boolean`

@@ -43,7 +43,7 @@ impl Input {
     /// A file that was received, with its name; the name is empty if it is unknown.
     ///
     /// # Errors
-    /// When there is no room for a copy.
+    /// When there is no disk space for a copy.
     pub fn received(
         name: &str,
         content: &[u8],
@@ -114,7 +114,7 @@ impl Input {
         let file = File::open(&self.path).map_err(|error| self.failed(error))?;
         let found = file.metadata()?;
         if found.is_dir() {
-            return Err(self.failed("it is a directory; name a file in it"));
+            return Err(self.failed("is a directory; specify a file"));
         }
         self.begin(Box::new(file), found.is_file().then_some(found.len()))
     }
@@ -145,7 +145,7 @@ impl Input {
     /// Makes sure that the text can be read again, by copying it to a temporary file if it comes from a pipe.
     ///
     /// # Errors
-    /// When there is no room for the copy.
+    /// When there is no disk space for the copy.
     pub fn keep(&mut self, mut text: Text) -> Result<(), Failed> {
         if self.copy.is_none() && (self.path.to_str() == Some("-") || !self.path.is_file()) {
             let mut copy = tempfile::tempfile()?;

@@ -21,14 +21,14 @@ pub enum Piece {
 
 /// A source of points.
 pub trait Pieces {
-    /// Reads the next piece and returns it with its line number, or `None` at the end. Appends the text of points to
+    /// Reads the next record and returns it with its line number, or `None` at the end. Appends the text of points to
     /// `points`.
     ///
     /// # Errors
     /// When the file cannot be read any further. The points read so far are valid.
     fn next(&mut self, points: &mut Vec<u8>) -> io::Result<Option<(u64, Piece)>>;
 
-    /// The position of the next piece.
+    /// The position of the next record.
     fn place(&self) -> Place;
 
     /// Continues at a position from an earlier run.
@@ -52,7 +52,7 @@ const POINT_BYTES_MAX: usize = 1 << 20;
 /// The lines of a text.
 pub struct Lines<'a> {
     text: &'a mut dyn BufRead,
-    /// Lines that were read as part of a string but are not.
+    /// Lines that were read ahead while looking for the end of a string, and must be read again.
     again: Cursor<Vec<u8>>,
     place: Place,
     /// True if lines are statements.

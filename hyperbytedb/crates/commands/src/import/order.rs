@@ -168,7 +168,7 @@ impl Order {
     /// Hashes the field of a line, given the text from its fields on.
     fn field(&mut self, fields: &[u8]) -> u64 {
         let equals = memchr_iter(b'=', fields).find(|&at| at == 0 || fields[at - 1] != b'\\');
-        // A line without a field is invalid and will be refused.
+        // A line without a field is invalid and will be rejected.
         let (name, value) = fields.split_at(equals.unwrap_or(0));
         let is_alone = memchr2(b',', b' ', value).is_none_or(|end| value[end] == b' ');
         // A comma may belong to a string instead of separating fields, but treating it as a separator is harmless.

@@ -26,14 +26,14 @@ pub struct Mark {
     pub place: Place,
     pub database: Option<String>,
     pub policy: Option<String>,
-    /// The database in the file that `--db` stands in for.
+    /// The database in the file that `--db` replaces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
     /// True if `--db` has supplied the database of points that preceded every `# CONTEXT-DATABASE`. It is then only a
     /// default, and later points go where the file says.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub used_default: bool,
-    /// The retention policy in the file that `--rp` stands in for.
+    /// The retention policy in the file that `--rp` replaces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_policy: Option<String>,
     /// True if a line was rejected or a statement failed, so that a resumed import must not report success.
@@ -41,7 +41,7 @@ pub struct Mark {
     pub is_incomplete: bool,
 }
 
-/// Identifies a file, to detect that another one has taken its place.
+/// Identifies a file, to detect that it was replaced.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Fingerprint {
     bytes: u64,
@@ -68,7 +68,7 @@ impl Fingerprint {
 #[derive(Serialize, Deserialize)]
 struct Note {
     file: Fingerprint,
-    /// The option `--db`, on which the mark's target depends.
+    /// The option `--db`, on which the checkpoint's target depends.
     #[serde(default)]
     database_option: Option<String>,
     /// The CRC-32 of the other options that affect the points.
@@ -83,7 +83,7 @@ pub struct Progress {
     file: Fingerprint,
     database_option: Option<String>,
     options: u32,
-    /// Batches finish in any order, so the mark of a later one may not know of a rejection in an earlier one.
+    /// Batches finish in any order, so the checkpoint of a later one may not reflect a rejection in an earlier one.
     pub is_incomplete: bool,
 }
 
@@ -113,7 +113,7 @@ impl Progress {
         };
         if note.as_ref().is_some_and(|note| note.file != now) {
             return Err(io::Error::other(format!(
-                "{} belongs to an earlier file: remove it to start over",
+                "{} belongs to a different version of the file: remove it to start over",
                 path.display()
             )));
         }
@@ -155,7 +155,7 @@ impl Progress {
         Ok((Some(progress), from))
     }
 
-    /// Records that everything before a mark is written.
+    /// Records that everything before a checkpoint is written.
     ///
     /// # Errors
     /// When the progress file cannot be written.

@@ -19,10 +19,10 @@ use super::{Import, Notes};
 const BATCH_LINES: usize = 10_000;
 const BATCH_BYTES: usize = 1 << 20;
 
-/// Failures other than refused points.
+/// Failures other than rejected points.
 #[derive(Default)]
 pub struct Undone {
-    /// The number of statements that the node refused.
+    /// The number of statements that the node rejected.
     pub statements: u64,
     /// The error that ended the file early, and the last line before it.
     pub broken: Option<(u64, std::io::Error)>,
@@ -49,7 +49,7 @@ struct Reader<'a> {
     sent: u64,
 }
 
-/// Reads a file from a mark on and queues its points in batches.
+/// Reads a file from a checkpoint on and queues its points in batches.
 ///
 /// # Errors
 /// When the node does not answer, or the file sets no target for its points.
@@ -121,14 +121,14 @@ impl Reader<'_> {
         }
     }
 
-    /// Handles a piece other than a point and removes its text.
+    /// Handles a record other than a point and removes its text.
     fn take(&mut self, number: u64, piece: Piece, start: usize) -> Result<(), Failed> {
         let text = self.text.split_off(start);
         match piece {
             Piece::Point => {}
             Piece::Refused(reason) => self.shared.refuse(&reason, number, 1, &text)?,
             Piece::Statement(statement) if self.import.notes == Notes::Ignored => {
-                let reason = "it is a statement; `hyperbytedb import` runs those";
+                let reason = "this line is a statement; use `hyperbytedb import` to run it";
                 let text = format!("# {statement}\n");
                 self.shared.refuse(reason, number, 1, text.as_bytes())?;
             }
@@ -170,7 +170,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Follows the policy that the file names, unless `--rp` stands in for it.
+    /// Follows the policy that the file names, unless `--rp` overrides it.
     fn set_policy(&mut self, name: &str) -> Result<(), RedirectError> {
         if self.import.retention_policy.is_none() {
             self.at.policy = Some(name.to_string());
@@ -217,14 +217,14 @@ impl Reader<'_> {
             return Ok(());
         }
         let database = self.at.database.as_ref().ok_or(
-            "the file does not name a database before its first point; use --database to name one",
+            "the file does not name a database before its first point; specify one with --database",
         )?;
         let mut path = format!(
             "/write?db={}&precision={}",
             encode_parameter(database),
             encode_parameter(self.import.precision())
         );
-        // `write` is an ordinary client. An import brings old points, which must not overwrite renamed ones.
+        // `write` is an ordinary client. An import writes old points, which must not overwrite renamed ones.
         if self.import.notes == Notes::Followed {
             path.push_str("&forward=false");
         }
@@ -245,7 +245,7 @@ impl Reader<'_> {
         self.number += 1;
         self.batches
             .send(batch)
-            .map_err(|_| "all workers have ended")?;
+            .map_err(|_| "all workers have stopped")?;
         if self.import.pps > 0 {
             let due = Duration::from_secs_f64(self.sent as f64 / self.import.pps as f64);
             std::thread::sleep(due.saturating_sub(self.began.elapsed()));

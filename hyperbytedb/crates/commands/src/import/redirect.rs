@@ -7,13 +7,13 @@ use influxql::parse_query;
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RedirectError {
     #[error(
-        "the file contains the databases {0:?} and {1:?}, and --db would merge them: leave out --db, or export one \
+        "the file contains the databases {0:?} and {1:?}, and --db would merge them: omit --db, or export one \
          database at a time"
     )]
     SeveralDatabases(String, String),
     #[error(
-        "the file contains the retention policies {0:?} and {1:?}, and --rp would merge them: leave out --rp, or export \
-         one policy at a time. The points of the first are written"
+        "the file contains the retention policies {0:?} and {1:?}, and --rp would merge them: omit --rp, or export \
+         one policy at a time. The points of the first policy are written"
     )]
     SeveralPolicies(String, String),
     #[error("{0}: not run, because --db cannot be applied to it; run it with `hyperbytedb query`")]

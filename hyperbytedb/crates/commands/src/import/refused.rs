@@ -1,4 +1,4 @@
-//! Collects refused lines: their number, reasons and positions.
+//! Collects rejected lines: their number, reasons and positions.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -10,17 +10,17 @@ use super::super::output::{count, warn};
 const SHOWN: usize = 10;
 /// The number of distinct reasons to track.
 const REASONS_MAX: usize = 1000;
-/// The number of requests that are repeated in parts to locate refused lines.
+/// The number of requests that are split and retried to locate rejected lines.
 const SEARCHES_MAX: u32 = 2000;
 
-/// The lines that were refused for a reason.
+/// The lines that were rejected for a reason.
 struct Reason {
     /// The first such line.
     line: u64,
     lines: u64,
 }
 
-/// All refused lines.
+/// All rejected lines.
 #[derive(Default)]
 pub struct Refused {
     /// The file that collects them.
@@ -38,7 +38,7 @@ impl Refused {
         }
     }
 
-    /// Returns true if a refused line should be located within its request. This is only worthwhile while its reason
+    /// Returns true if a rejected line should be located within its request. This is only worthwhile while its reason
     /// would still be shown.
     pub fn is_sought(&mut self) -> bool {
         let is_read = self.file.is_some() || self.reasons.len() < SHOWN;
@@ -46,7 +46,7 @@ impl Refused {
         is_read && self.searches <= SEARCHES_MAX
     }
 
-    /// Records `lines` refused lines with the same reason. `text` starts at line `number` of the file.
+    /// Records `lines` rejected lines with the same reason. `text` starts at line `number` of the file.
     ///
     /// # Errors
     /// When the lines cannot be saved.
@@ -78,12 +78,12 @@ impl Refused {
         reasons
     }
 
-    /// The number of refused lines.
+    /// The number of rejected lines.
     pub fn lines(&self) -> u64 {
         self.lines
     }
 
-    /// Prints the first reasons. Returns the number of refused lines.
+    /// Prints the first reasons. Returns the number of rejected lines.
     pub fn show(&self) -> u64 {
         for (line, lines, text) in self.first() {
             let more = match lines {

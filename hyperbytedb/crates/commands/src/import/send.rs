@@ -71,14 +71,14 @@ impl Shared {
         let mut waiting = self.waiting.lock();
         if *waiting != reason {
             warn(&format!(
-                "the node does not accept writes now, retrying: {}",
+                "the node is not accepting writes, retrying: {}",
                 reason.trim()
             ));
             *waiting = reason.to_string();
         }
     }
 
-    /// Records refused lines of a text.
+    /// Records rejected lines of a text.
     pub fn refuse(
         &self,
         reason: &str,
@@ -136,7 +136,7 @@ impl Sender<'_> {
         ended.map_err(|error| ConnectionError::Refused(error.to_string()))
     }
 
-    /// Writes lines; `start` is the offset of the first one in the text. If only some lines of a request are refused,
+    /// Writes lines; `start` is the offset of the first one in the text. If only some lines of a request are rejected,
     /// it is repeated in halves, so that the user learns which lines are wrong. Repeating points is harmless.
     pub fn store(
         &mut self,
@@ -204,7 +204,7 @@ fn is_partial(told: &str) -> bool {
     told.contains("partial write") || told.contains("unable to parse")
 }
 
-/// The number of refused lines according to the message, for nodes that do not return the count of lines.
+/// The number of rejected lines according to the message, for nodes that do not return the count of lines.
 fn refused_lines(told: &str) -> u64 {
     let dropped = told.rsplit_once("dropped=").map(|(_, rest)| rest);
     let dropped = dropped.and_then(|rest| {

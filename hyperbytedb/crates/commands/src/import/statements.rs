@@ -13,7 +13,7 @@ const EXISTS: &str = "already exists";
 /// Executes a statement. Objects that already exist are not an error.
 ///
 /// # Errors
-/// When the node does not answer, or refuses.
+/// When the node is unreachable or rejects the statement.
 pub fn execute(session: &mut Session, statement: &str) -> Result<(), ConnectionError> {
     let Some(error) = error_of(session, statement)? else {
         return Ok(());

@@ -86,7 +86,7 @@ impl CsvSummary {
     /// Advice on rejected lines that the node's reason does not give.
     pub fn advice(&self) -> Option<&'static str> {
         self.has_rejected_unsigned.then_some(
-            "the file has unsigned integers, which a node calls \"invalid number\" unless write.unsigned_integers is set; \
+            "the file has unsigned integers, which a node rejects as \"invalid number\" unless write.unsigned_integers is set; \
              --types COLUMN=integer stores them as integers",
         )
     }
@@ -121,7 +121,7 @@ impl fmt::Display for CsvSummary {
 pub fn forecast(counts: &CsvCounts) -> Vec<String> {
     let invalid = counts.rows.rows - counts.rows.converted_rows - counts.rows.empty_rows;
     let invalid =
-        (invalid > 0).then(|| format!("{} of the file would be refused", count(invalid, "row")));
+        (invalid > 0).then(|| format!("{} of the file would be rejected", count(invalid, "row")));
     invalid
         .into_iter()
         .chain(

@@ -1,4 +1,4 @@
-//! Brings a file that was received over HTTP, with the options and the code of `hyperbytedb import`.
+//! Imports a file that was received over HTTP, with the options and the code of `hyperbytedb import`.
 
 use bytes::Bytes;
 use clap::{Args, Command, FromArgMatches};
@@ -60,12 +60,12 @@ pub struct Uploaded {
     pub refused: u64,
     pub reasons: Vec<Reason>,
     pub warnings: Vec<String>,
-    /// What has become of the rows of a CSV file; absent in a dry run.
+    /// The row counts of a CSV file; absent in a dry run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub csv: Option<CsvSummary>,
 }
 
-/// Why lines were refused.
+/// Why lines were rejected.
 #[derive(Debug, Serialize)]
 pub struct Reason {
     /// The first of them.
@@ -101,7 +101,7 @@ impl Upload {
     /// Returns the first points without writing them.
     ///
     /// # Errors
-    /// When the file is none that can be imported, or an option is invalid.
+    /// When the file's format is not supported, or an option is invalid.
     pub fn preview(&self) -> Result<Uploaded, Failed> {
         self.read(&mut |found, shown| {
             let mut text = Vec::new();
@@ -193,7 +193,7 @@ impl Upload {
     }
 }
 
-/// The request says where the points go, so what an export says about that has no effect.
+/// Warns that an export's statements and context comments are ignored, because the request sets the target.
 fn warn_of_export(piece: &Piece, warnings: &mut Vec<String>) {
     const WARNING: &str = "the statements, databases and retention policies in the file are ignored, and all points go to the \
         chosen database; `hyperbytedb import` applies them";

@@ -48,7 +48,7 @@ impl Report {
         }
         let _written = writeln!(
             text,
-            "{} of {} in {}, as of {}, {} of them not as they were written; {} more, {}",
+            "{} of {} in {}, as of {}, {} of them corrupt or missing; not in the manifest: {}, {}",
             bytes(self.bytes),
             count(self.databases as u64, "database"),
             count(self.files as u64, "file"),
@@ -59,8 +59,8 @@ impl Report {
         );
         if self.keeps_versions == Some(true) {
             text.push_str(
-                "the bucket keeps versions: what is removed stays, and is billed, until a rule of its life cycle takes \
-                 noncurrent versions away\n",
+                "the bucket has versioning enabled: deleted files are retained and billed until a lifecycle rule expires \
+                 noncurrent versions\n",
             );
         }
         text
@@ -84,9 +84,9 @@ pub fn look(config: &Config, reads: bool) -> Result<Report, Failed> {
     let mut wrong = Vec::new();
     for file in manifest.files() {
         let message = match there.remove(&file.path) {
-            None => Some("it is missing".to_string()),
+            None => Some("missing".to_string()),
             Some(length) if length != file.bytes => {
-                Some(format!("it has {length} bytes instead of {}", file.bytes))
+                Some(format!("size is {length} bytes instead of {}", file.bytes))
             }
             Some(_) if reads => damage_in(&store, &mirror::key_of(&file.path), file)?,
             Some(_) => None,

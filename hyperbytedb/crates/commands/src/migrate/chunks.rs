@@ -1,4 +1,4 @@
-//! Reads the rows of an answer in MessagePack while it arrives.
+//! Decodes the rows of a MessagePack response as it streams in.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fmt;
@@ -59,7 +59,7 @@ impl Visitor<'_> for CellVisitor {
     type Value = Cell;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a value of a field")
+        f.write_str("a field value")
     }
 
     fn visit_unit<E>(self) -> Result<Cell, E> {
@@ -92,10 +92,10 @@ impl Visitor<'_> for CellVisitor {
     }
 }
 
-/// Reads an answer and hands on its rows. `unsigned` names the fields with unsigned integers.
+/// Reads a response and passes its rows to `take`. `unsigned` names the fields with unsigned integers.
 ///
 /// # Errors
-/// When the answer breaks off or contains an error, and the errors of `take`.
+/// When the response is truncated or contains an error, and the errors of `take`.
 pub fn read_chunks(
     session: &mut Session,
     body: Incoming,
@@ -112,7 +112,7 @@ pub fn read_chunks(
             .unwrap_or_else(|panic| resume_unwind(panic));
         (read, received)
     });
-    // If both failed, the connection only noticed that nobody reads any more, unless it broke.
+    // If both failed, the receive error is usually just the closed pipe, so the decode error is reported.
     match (read, received) {
         (Ok(()), received) => Ok(received?),
         (Err(error), _) => Err(error),
@@ -146,7 +146,7 @@ fn table_of(series: Series, unsigned: &HashSet<String>) -> Result<Table, Failed>
     for row in &series.values {
         match row.first() {
             Some(Cell::Integer(time)) if row.len() == series.columns.len() => times.push(*time),
-            _ => return Err("the server answers with rows without a time".into()),
+            _ => return Err("the server returned rows without a timestamp".into()),
         }
     }
     let tags = series.tags.into_iter();

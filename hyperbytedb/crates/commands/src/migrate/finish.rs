@@ -15,7 +15,7 @@ use super::run::now;
 use super::state::{Report, State, Step};
 use super::{StateFile, TargetOptions, report};
 
-/// A directory's time lies some minutes after InfluxDB's last write.
+/// A data directory's snapshot time is a few minutes after InfluxDB's last write.
 const BACKFILL_MARGIN_NS: i64 = 600_000_000_000;
 /// How long backfills may make no progress.
 const BACKFILL_STALL: Duration = Duration::from_secs(300);
@@ -36,7 +36,7 @@ pub struct Finish {
     file: StateFile,
     #[command(flatten)]
     target: TargetOptions,
-    /// Finish although the last run was incomplete, copies have arrived since, or a continuous query fails
+    /// Finish even if the last run was incomplete, InfluxDB has forwarded writes since, or a continuous query fails
     #[arg(long)]
     force: bool,
 }
@@ -59,7 +59,9 @@ impl Cancel {
         let mut api = NodeApi::new(&self.target.connection())?;
         api.status(None)?;
         api.call::<()>("close", &CloseRequest { is_finished: false })?;
-        print("migration cancelled; what was copied stays, and now counts as written here\n");
+        print(
+            "migration cancelled; copied data is kept and is now treated as written on this node\n",
+        );
         Ok(())
     }
 }
@@ -84,7 +86,7 @@ impl Finish {
         let mut failures = Vec::new();
         match &state {
             _ if status.is_open() => failures = self.finish_on_node(&mut api, &status)?,
-            // An earlier version has made the runs, and the node knows nothing of them.
+            // An earlier version performed the runs, so the node has no record of them.
             Some(state) if status.opened_ns.is_none() => {
                 let results = state
                     .report
@@ -101,7 +103,7 @@ impl Finish {
             let advice = if self.force {
                 "finished without them"
             } else {
-                "fix them and repeat this, or add --force"
+                "fix the errors and retry, or add --force"
             };
             return Err(Partly(format!(
                 "{} failed; {advice}",
@@ -126,7 +128,7 @@ impl Finish {
         obstacles.iter().for_each(|obstacle| warn(obstacle));
         if !obstacles.is_empty() && !self.force {
             return Err(
-                "stop InfluxDB and make a final `hyperbytedb migrate run` first, or add --force"
+                "stop InfluxDB and run `hyperbytedb migrate run` one last time, or add --force"
                     .into(),
             );
         }
@@ -137,12 +139,12 @@ impl Finish {
             if !run.is_from_directory {
                 let as_of = time(run.as_of_ns);
                 warn(&format!(
-                    "note: {name:?} is as InfluxDB had it at {as_of}; later changes there are not migrated"
+                    "note: {name:?} matches InfluxDB as of {as_of}; later changes in InfluxDB are not migrated"
                 ));
             }
             if run.is_partial {
                 warn(&format!(
-                    "note: only the selected policies and times of {name:?} are migrated"
+                    "note: only the selected policies and time range of {name:?} are migrated"
                 ));
             }
         }
@@ -158,7 +160,7 @@ fn redact(error: &ConnectionError) -> String {
     node::http_client::redact_urls_in(&error.to_string())
 }
 
-/// Creates the continuous queries, and computes the time in which InfluxDB saw only some clients' points, or none.
+/// Creates the continuous queries, and backfills the period in which InfluxDB received only some writes, or none.
 fn start_queries(session: &mut Session, status: &protocol::Status) -> Result<Vec<String>, Failed> {
     let databases = status
         .databases
@@ -188,7 +190,7 @@ fn start_queries(session: &mut Session, status: &protocol::Status) -> Result<Vec
                     .ends_with("continuous query already exists") =>
             {
                 warn(&format!(
-                    "a client has created another query of this name, which stays: {statement}"
+                    "a client already created a different query with this name, which is kept: {statement}"
                 ));
             }
             (Err(error), _) => failures.push(redact(&error)),
@@ -257,7 +259,7 @@ fn backfill_statement(query: &CreateContinuousQuery, since_ns: i64) -> String {
     )
 }
 
-const STALLED: &str = "makes no progress: are continuous queries enabled on the node?";
+const STALLED: &str = "is stalled: are continuous queries enabled on the node?";
 
 /// Waits until no backfill of the queries runs. Returns the reasons of those that are not finished.
 fn wait_for_backfills(

@@ -1,4 +1,4 @@
-//! Continuous queries, which start when InfluxDB is off: before that, neither server has all points.
+//! Continuous queries, which are created after InfluxDB has stopped. Until then, neither server has all points.
 
 use influxdb_files::ContinuousQuery;
 use influxql::ast::{Measurement, SelectStatement, Source, Statement};
@@ -9,7 +9,7 @@ use super::selection::Selection;
 /// The statement of a continuous query, with the new names of databases.
 pub fn create_query(query: &ContinuousQuery, selection: &Selection) -> String {
     let Ok(Statement::CreateContinuousQuery(mut create)) = parse_statement(&query.query) else {
-        // The node tells what is wrong with it.
+        // The node reports the syntax error.
         return query.query.clone();
     };
     if let Some(target) = selection.target(&create.database) {

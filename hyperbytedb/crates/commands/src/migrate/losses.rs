@@ -1,4 +1,4 @@
-//! The parts of a source that are not copied, or not as they were.
+//! The parts of a source that are not copied, or not copied exactly.
 
 use std::collections::BTreeMap;
 

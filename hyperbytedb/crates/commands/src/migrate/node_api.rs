@@ -59,14 +59,16 @@ impl NodeApi {
             if reply.status == 404 && operation == "status" {
                 let name = &self.name;
                 return Err(format!(
-                    "{name} is no HyperbyteDB of this version: check --to, or upgrade the node"
+                    "{name} is not a HyperbyteDB node, or is too old for this command: check --to, or upgrade the node"
                 )
                 .into());
             }
             let is_temporary = reply.status == 503 && attempt < ATTEMPTS;
             match self.session.accepted(reply) {
                 Ok(body) => return Ok(serde_json::from_slice(&self.session.read_whole(body)?)?),
-                Err(error) if is_temporary => warn(&format!("the node asks to wait: {error}")),
+                Err(error) if is_temporary => {
+                    warn(&format!("the node is unavailable, retrying: {error}"))
+                }
                 Err(error) => return Err(error.into()),
             }
             attempt += 1;

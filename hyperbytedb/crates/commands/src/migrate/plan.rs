@@ -25,7 +25,7 @@ impl Plan {
     /// Prints what a run would copy.
     ///
     /// # Errors
-    /// When nothing of an InfluxDB is there, or a selected database is missing.
+    /// When the source has no InfluxDB data, or a selected database is missing.
     pub fn show(&self) -> Result<(), Failed> {
         let source = self.task.source.open()?;
         let schema = source.schema();
@@ -89,7 +89,7 @@ impl Plan {
         let total: u64 = selected.iter().map(|(_, shard)| shard.bytes).sum();
         let share = total as f64 / sample.bytes as f64;
         print(&format!(
-            "{}, about {:.1} million values by one shard; one processor reads them in {:.0} s, and the node takes longer\n",
+            "{}, about {:.1} million values (estimated from one shard); reading takes {:.0} s on one CPU, and writing to the node takes longer\n",
             bytes(total),
             values as f64 * share / 1e6,
             began.elapsed().as_secs_f64() * share

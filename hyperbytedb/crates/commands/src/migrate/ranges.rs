@@ -1,4 +1,4 @@
-//! Divides the time of a retention policy into the ranges that are replaced and verified together. Pure.
+//! Divides the time of a retention policy into the ranges that are replaced and verified together.
 //!
 //! The ranges of a completely known policy cover all time, not only that of its shards. Points that were copied into a
 //! shard which InfluxDB has dropped since are thus removed with the next range.

@@ -25,7 +25,7 @@ pub struct Window {
     pub compared_since: i64,
 }
 
-/// Reads shards and passes on what the node is to store. Returns what it does not get.
+/// Reads shards and passes on the points to store. Returns the losses.
 ///
 /// # Errors
 /// When a server stops responding, and the errors of `take`.
@@ -116,7 +116,7 @@ fn storable(mut table: Table, lost: &mut Losses) -> Vec<Table> {
         table.fields = fields;
         tables.extend(rows_with_fields(&table));
     }
-    // Five types are possible, so this ends.
+    // The recursion ends, because there are only five field types.
     match tables.iter().any(has_two_types) {
         true => tables
             .into_iter()

@@ -20,7 +20,7 @@ const SHOWN: usize = 20;
 /// The number of differences that are kept for each policy.
 const KEPT: usize = 100;
 
-/// The lines of the report on some jobs.
+/// Builds the report entries for the given jobs.
 pub fn steps(
     jobs: &[Job],
     results: &[JobResult],
@@ -95,14 +95,14 @@ fn describe(outcome: Outcome) -> &'static str {
         Outcome::Missing => "missing",
         Outcome::Different => "different",
         Outcome::Surplus => "no longer in InfluxDB",
-        Outcome::ChangedByClient => "changed here by a client",
-        Outcome::DeletedByClient => "deleted here by a client",
-        Outcome::AddedByClient => "added here",
-        Outcome::LaterCopy => "copied from InfluxDB since the source was made",
+        Outcome::ChangedByClient => "changed on the node by a client",
+        Outcome::DeletedByClient => "deleted on the node by a client",
+        Outcome::AddedByClient => "added on the node",
+        Outcome::LaterCopy => "forwarded by InfluxDB after the source snapshot",
     }
 }
 
-/// Decides by the totals, which include the differences that are not printed.
+/// Decides success or failure from the totals, which include the differences that are not printed.
 ///
 /// # Errors
 /// When the node lacks something, or not everything was compared.
@@ -115,11 +115,11 @@ pub fn verdict(report: &Report, allows_client_changes: bool) -> Result<(), Faile
     };
     let different = |message: &str| Err(ConnectionError::Different(message.to_string()).into());
     if outcomes().any(is_fault) {
-        return different("the node does not hold what InfluxDB holds: see above");
+        return different("the node's data differs from InfluxDB's: see above");
     }
     if !report.problems.is_empty() || report.policies.iter().any(|policy| policy.is_incomplete) {
         return Err(Partly(
-            "a part of InfluxDB could not be read or stored: see above".to_string(),
+            "some InfluxDB data could not be read or stored: see above".to_string(),
         )
         .into());
     }
@@ -127,7 +127,7 @@ pub fn verdict(report: &Report, allows_client_changes: bool) -> Result<(), Faile
         |outcome| matches!(outcome, Outcome::ChangedByClient | Outcome::DeletedByClient);
     if !allows_client_changes && outcomes().any(is_client_change) {
         return different(
-            "clients have changed or deleted values here; --allow-client-changes accepts that",
+            "clients have changed or deleted values on the node; use --allow-client-changes to accept this",
         );
     }
     Ok(())
@@ -166,7 +166,7 @@ pub fn show(report: &Report, as_json: bool) {
         "SHARDS",
         "VALUES",
         "SIZE",
-        "BOTH SIDES",
+        "COMPARISON",
     ];
     let mut rows = vec![header.map(str::to_string).to_vec()];
     rows.extend(report.policies.iter().map(|policy| {
@@ -205,7 +205,7 @@ fn details(report: &Report) -> Vec<String> {
         } = difference;
         let outcome = difference
             .outcome
-            .map_or("in all, and they differ", describe);
+            .map_or("values in total, with differences", describe);
         format!(
             "shard {shard}: {what}: {} {outcome}",
             values_there.max(values_here)
@@ -241,15 +241,18 @@ fn details(report: &Report) -> Vec<String> {
         .sum();
     if unchanged > 0 {
         let unchanged = count(unchanged as u64, "shard");
-        lines.push(format!("{unchanged} unchanged in InfluxDB since an earlier run verified them, and not read again"));
+        lines.push(format!(
+            "{unchanged} unchanged in InfluxDB since the last verification, and skipped"
+        ));
     }
     match (&report.begun, report.finished) {
         (_, Some(at)) => lines.push(format!("finished at {}", time(at))),
         (Some(_), None) if report.policies.is_empty() => {
-            lines.push("the last run has verified nothing".to_string())
+            lines.push("the last run did not verify any data".to_string())
         }
         (Some(_), None) => lines.push(
-            "after the final run from the stopped InfluxDB: hyperbytedb migrate finish".to_string(),
+            "after stopping InfluxDB and completing a final run, use: hyperbytedb migrate finish"
+                .to_string(),
         ),
         (None, None) => {}
     }

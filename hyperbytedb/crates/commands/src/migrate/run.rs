@@ -27,10 +27,10 @@ struct Pass {
     task: Task,
     #[command(flatten)]
     file: StateFile,
-    /// Number of shards to read at the same time (default: one for each processor, and 1 from a running server)
+    /// Number of shards to read in parallel (default: the number of CPUs, or 1 for a running server)
     #[arg(long)]
     workers: Option<usize>,
-    /// Only show what there is and how much, as `plan` does
+    /// Only show what would be copied, like `migrate plan`
     #[arg(long)]
     dry_run: bool,
 }
@@ -39,8 +39,8 @@ struct Pass {
 pub struct Run {
     #[command(flatten)]
     pass: Pass,
-    /// Take the source for InfluxDB's current state, although it seems older than the last run's or from another
-    /// server, or although the migration was finished
+    /// Run even if the source appears to be older than in the last run, appears to be a different server, or the
+    /// migration is already finished. The source is treated as InfluxDB's current state
     #[arg(long)]
     force: bool,
 }
@@ -49,7 +49,7 @@ pub struct Run {
 pub struct Verify {
     #[command(flatten)]
     pass: Pass,
-    /// Exit with status 0 if clients have changed or deleted values here and nothing is missing otherwise
+    /// Exit with status 0 if the only differences are values that clients changed or deleted on this node
     #[arg(long)]
     allow_client_changes: bool,
 }
@@ -81,7 +81,9 @@ impl Run {
         let mut request = schema::sync_request(task, &selection, &source, &before);
         request.is_forced = self.force;
         let synced: SyncResponse = api.call("sync", &request)?;
-        let run = synced.run.ok_or("the node has not begun the run")?;
+        let run = synced
+            .run
+            .ok_or("the node did not start the migration run")?;
         let queries = request
             .databases
             .iter()
@@ -160,7 +162,7 @@ fn skip_dropped_policies(jobs: &mut Vec<Job>) -> BTreeSet<String> {
     });
     let note = |job: Job| {
         format!(
-            "InfluxDB has dropped {}.{} since the source was made",
+            "InfluxDB dropped {}.{} after the source snapshot was taken",
             job.source_database, job.scope.policy
         )
     };
@@ -237,7 +239,7 @@ fn plan_jobs(
         let is_complete = duration_ns.is_none() || source.is_complete(source_database, policy);
         if !is_complete {
             problems.push(format!(
-                "the backup may not hold all of {source_database}.{policy}: use a full one, or select what it holds with \
+                "the backup may not contain all of {source_database}.{policy}: use a full backup, or select its contents with \
                  --db and --rp"
             ));
         }
@@ -271,7 +273,7 @@ fn plan_jobs(
 }
 
 impl Pass {
-    /// Processes jobs side by side, and returns their results in the same order.
+    /// Processes jobs in parallel, and returns their results in the same order.
     fn process(
         &self,
         source: &Source,

@@ -16,7 +16,7 @@ const INTERNAL: &str = "_internal";
 
 #[derive(Debug, Clone, Args)]
 pub struct Selection {
-    /// Database to migrate, repeatable; `OLD:NEW` gives it another name (default: all but `_internal`)
+    /// Database to migrate; may be repeated. `OLD:NEW` renames it (default: all except `_internal`)
     #[arg(long = "db", visible_alias = "database", value_name = "NAME[:NEW]")]
     databases: Vec<String>,
     /// Migrate only this retention policy
@@ -91,7 +91,7 @@ impl Selection {
         targets.sort_unstable();
         if let Some(pair) = targets.windows(2).find(|pair| pair[0] == pair[1]) {
             return Err(format!(
-                "two databases would get the name {}: choose another with --db OLD:NEW",
+                "two databases would both be named {}: rename one with --db OLD:NEW",
                 pair[0]
             )
             .into());
@@ -107,7 +107,7 @@ impl Selection {
             .filter(|name| !policies.any(|policy| policy.name == **name))
         {
             return Err(format!(
-                "no selected database of InfluxDB has a retention policy {policy}: check --rp"
+                "no selected InfluxDB database has a retention policy {policy}: check --rp"
             )
             .into());
         }

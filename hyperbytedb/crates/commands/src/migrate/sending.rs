@@ -1,4 +1,4 @@
-//! Encodes points into request bodies, and sends one while the next is made.
+//! Encodes points into request bodies, and sends one while the next is encoded.
 
 use std::panic::resume_unwind;
 use std::thread;
@@ -35,7 +35,7 @@ pub fn pipe<T>(
         let mut encoder = Encoder::default();
         let submit = |encoder: &mut Encoder| {
             let sent = bodies.send(std::mem::take(encoder).finish().into());
-            sent.map_err(|_| Failed::from("the node takes no more points"))
+            sent.map_err(|_| Failed::from("the node stopped accepting points"))
         };
         let mut produced = produce(&mut |table| {
             encoder.push(
@@ -53,7 +53,7 @@ pub fn pipe<T>(
             produced = submit(&mut encoder).and(produced);
         }
         drop(bodies);
-        // If both failed, the producer only noticed that nobody posts any more.
+        // If both failed, the producer's error is only a consequence of the sender's.
         posting
             .join()
             .unwrap_or_else(|panic| resume_unwind(panic))?;
@@ -86,7 +86,12 @@ pub fn write(
         encode_parameter(&scope.policy),
         run.0
     );
-    let report = |reason: &str| warn(&format!("the node asks to wait: {}", reason.trim()));
+    let report = |reason: &str| {
+        warn(&format!(
+            "the node is unavailable, retrying: {}",
+            reason.trim()
+        ))
+    };
     let response = deliver(session, &path, "application/x-msgpack", body, &report)?;
     match (response.status, response.refused) {
         (204, _) => {}

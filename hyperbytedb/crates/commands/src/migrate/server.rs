@@ -20,7 +20,7 @@ use super::source::Shard;
 
 /// The server may read a whole shard before it answers.
 const LIMIT: Duration = Duration::from_secs(3600);
-/// The number of rows in each part of an answer.
+/// The number of rows in each chunk of a response.
 const CHUNK_ROWS: usize = 10_000;
 
 pub struct Server {
@@ -33,7 +33,7 @@ impl Server {
     /// Reads the schema.
     ///
     /// # Errors
-    /// When the server does not answer, or the user is no admin.
+    /// When the server does not answer, or the user is not an admin.
     pub fn open(connection: &Connection) -> Result<Self, ConnectionError> {
         let mut session = connection.session()?;
         let schema = read_schema(&mut session)?;
@@ -53,7 +53,7 @@ impl Server {
     /// Reads the points of a shard, measurement by measurement.
     ///
     /// # Errors
-    /// When the server stops answering, or refuses a query; and the errors of `take`.
+    /// When the server stops responding, or rejects a query; and the errors of `take`.
     pub fn read(
         &self,
         index: usize,

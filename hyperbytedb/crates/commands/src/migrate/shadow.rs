@@ -1,4 +1,4 @@
-//! `hyperbytedb shadow`: InfluxDB copies its new writes to a node, by subscriptions that its clients do not notice.
+//! `hyperbytedb shadow`: InfluxDB forwards new writes to a node through subscriptions, unnoticed by its clients.
 
 use std::time::{Duration, Instant};
 
@@ -26,7 +26,7 @@ use super::{PROBE_DATABASE, SUBSCRIPTION, Task, schema};
 const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Have a running InfluxDB copy its new writes to this node
+/// Forward new writes from a running InfluxDB to this node, using subscriptions
 #[derive(Debug, Clone, Args)]
 pub struct Shadow {
     #[command(subcommand)]
@@ -35,14 +35,14 @@ pub struct Shadow {
 
 #[derive(Debug, Clone, Subcommand)]
 enum Command {
-    /// Create InfluxDB's databases here, subscribe this node to their writes, and test that a point arrives.
+    /// Create InfluxDB's databases on this node, subscribe to their writes, and verify with a test point.
     ///
-    /// InfluxDB logs in as a new user that can only send these copies. It drops copies when it is busy; the next
-    /// `hyperbytedb migrate run` adds them.
+    /// InfluxDB logs in as a new user that is only allowed to forward writes. Under load, InfluxDB may drop forwarded
+    /// writes; the next `hyperbytedb migrate run` copies the missing points.
     Subscribe(Subscribe),
     /// Remove the subscriptions from InfluxDB
     Unsubscribe(Task),
-    /// Show what InfluxDB has copied and dropped since its start. The exit status is 3 if nothing has arrived
+    /// Show forwarded points and dropped writes since InfluxDB started. Exits with 3 if no point has arrived
     Status(Task),
 }
 
@@ -53,7 +53,7 @@ struct Subscribe {
     /// URL at which InfluxDB reaches the node (default: --to)
     #[arg(long, value_parser = parse_database_url)]
     destination: Option<Url>,
-    /// Continue although the migration was finished, or seems to be from another server
+    /// Continue even if the migration is already finished or appears to be from a different server
     #[arg(long)]
     force: bool,
 }
@@ -99,7 +99,7 @@ impl Subscribe {
         {
             let name = &renamed.source_name;
             return Err(format!(
-                "{name} must keep its name: InfluxDB copies points to a database of that name"
+                "{name} must keep its name: InfluxDB forwards writes to a database of the same name"
             )
             .into());
         }
@@ -141,7 +141,7 @@ impl Subscribe {
             created += 1;
         }
         print(&format!(
-            "a test point has arrived; {} created. `hyperbytedb migrate run` copies what was written before\n",
+            "a test point has arrived; {} created. `hyperbytedb migrate run` copies the earlier data\n",
             count(created, "subscription")
         ));
         Ok(())
@@ -225,7 +225,7 @@ fn send_test_point(
             &|_| {},
         )?;
         if response.status != 204 {
-            return Err(format!("InfluxDB has rejected the test point: {}", response.told).into());
+            return Err(format!("InfluxDB rejected the test point: {}", response.told).into());
         }
         std::thread::sleep(PROBE_INTERVAL);
         if !rows(
@@ -238,8 +238,8 @@ fn send_test_point(
         }
     }
     Err(format!(
-        "no test point has arrived, so nothing was subscribed. InfluxDB's log has the reason: check that it reaches {} \
-         (otherwise name another URL with --destination), that it trusts the certificate, and that [subscriber] is enabled",
+        "no test point has arrived, so no subscriptions were created. See InfluxDB's log for the reason: check that it can \
+         reach {} (or set another URL with --destination), that it trusts the certificate, and that [subscriber] is enabled",
         redact_urls_in(destination)
     )
     .into())
@@ -338,7 +338,7 @@ fn show_status(task: &Task) -> Result<(), Failed> {
     }
     if copied == 0 {
         return Err(Partly(
-            "no point has arrived: nobody writes to InfluxDB, or its log has the reason"
+            "no point has arrived: either InfluxDB receives no writes, or forwarding fails (see its log)"
                 .to_string(),
         )
         .into());

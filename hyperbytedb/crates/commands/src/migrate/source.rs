@@ -28,22 +28,22 @@ const ACCEPT_MISSING: &str = "add --missing-shards-are-empty if you know that it
 /// The InfluxDB that is migrated.
 #[derive(Debug, Clone, Args)]
 pub struct SourceOptions {
-    /// Data directory of a stopped InfluxDB, directory of a backup, or URL or HOST:PORT of a running InfluxDB
+    /// Source: a stopped InfluxDB's data directory, a backup directory, or a running InfluxDB's URL or HOST:PORT
     #[arg(long, alias = "against")]
     from: String,
     #[command(flatten)]
     login: InfluxLogin,
-    /// InfluxDB's WAL directory, if it is not beside the data (default: as influxdb.conf says)
+    /// InfluxDB's WAL directory, if it is not next to the data directory (default: from influxdb.conf)
     #[arg(long)]
     wal_dir: Option<PathBuf>,
     /// InfluxDB's configuration file, to find its directories
     #[arg(long)]
     from_config: Option<PathBuf>,
-    /// Directory to unpack shards of a backup to, one at a time for each worker (default: the system's)
+    /// Directory for unpacking backup shards, one per worker at a time (default: the system's temporary directory)
     #[arg(long)]
     scratch: Option<PathBuf>,
-    /// Treat shards without files as empty. InfluxDB lists shards that it has never written to, and files cannot
-    /// always tell those from lost ones
+    /// Treat shards without files as empty instead of lost. InfluxDB also lists shards that it never wrote to, and the
+    /// two cases cannot always be distinguished
     #[arg(long)]
     missing_shards_are_empty: bool,
 }
@@ -107,7 +107,7 @@ impl SourceOptions {
     /// Reads the schema and finds the shards.
     ///
     /// # Errors
-    /// When nothing of an InfluxDB is there.
+    /// When the location has no InfluxDB data.
     pub fn open(&self) -> Result<Source, Failed> {
         if let Some(connection) = self.connection() {
             if self.wal_dir.is_some() || self.from_config.is_some() {
@@ -183,7 +183,7 @@ impl Source {
         }
     }
 
-    /// When InfluxDB had this state, in nanoseconds since 1970; `None` if it has it now.
+    /// The time of the snapshot, in nanoseconds since 1970; `None` for a running server.
     pub fn as_of_ns(&self) -> Option<i64> {
         match self {
             Self::Files(files) => files.as_of_ns,
@@ -196,7 +196,7 @@ impl Source {
         matches!(self, Self::Files(files) if files.history.taken_at.is_none())
     }
 
-    /// Facts by which the node recognises the server in a later run.
+    /// Identifiers by which the node recognises the server in a later run.
     pub fn marks(&self) -> BTreeSet<String> {
         let mut shards = self.shards();
         shards.sort_by_key(|shard| std::cmp::Reverse(shard.id));
@@ -239,7 +239,7 @@ impl Source {
                 && shards.any(|shard| shard.database == database && shard.policy == policy)
     }
 
-    /// What a person should know about the files: first what is harmless, then what holds points that are not read.
+    /// Returns harmless warnings about the files, and problems that leave points unread.
     pub fn remarks(&self) -> (Vec<String>, Vec<String>) {
         let Self::Files(files) = self else {
             return Default::default();
@@ -252,7 +252,7 @@ impl Source {
                 &mut notes
             };
             list.push(format!(
-                "left out: {}: {}",
+                "skipped: {}: {}",
                 unread.path.display(),
                 unread.why
             ));

@@ -73,7 +73,7 @@ pub struct PolicyReport {
     pub is_incomplete: bool,
     /// The number of values that differ.
     pub totals: BTreeMap<Outcome, u64>,
-    /// Some of them.
+    /// A sample of the differences.
     pub differences: Vec<Difference>,
 }
 
@@ -113,7 +113,7 @@ impl Report {
         if !text.starts_with(start) && !start.starts_with(&text) {
             let path = path.display();
             return Err(format!(
-                "{path} is not the state of a migration: name another file with --state"
+                "{path} is not a migration state file: specify another file with --state"
             )
             .into());
         }

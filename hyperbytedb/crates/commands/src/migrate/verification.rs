@@ -215,7 +215,7 @@ fn compare_values(
         for (name, matches) in comparison.matches {
             let matched = differing
                 .get_mut(name.as_str())
-                .ok_or("the node has compared another measurement")?;
+                .ok_or("the node returned a comparison for an unexpected measurement")?;
             for field in matches {
                 matched.migrated += field.migrated;
                 matched.client += field.client;

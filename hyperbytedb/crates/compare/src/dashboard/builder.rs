@@ -1,4 +1,4 @@
-//! The form of Grafana's query editor as InfluxQL, written as Grafana writes it.
+//! Converts the model of Grafana's query editor to InfluxQL, exactly as Grafana does.
 
 use serde_json::Value;
 
@@ -72,7 +72,7 @@ fn source(target: &Value) -> Option<String> {
     })
 }
 
-/// One part of a column: it stands around what the parts before it gave.
+/// Renders one part of a column, wrapped around the output of the preceding parts.
 fn render(part: &Value, inner: &str) -> String {
     let parameters: Vec<String> = list(part, "params")
         .iter()

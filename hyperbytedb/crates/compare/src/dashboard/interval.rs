@@ -1,8 +1,8 @@
-//! The length of `$__interval`: a round one that gives about a point for each pixel.
+//! Computes `$__interval`: a round duration that gives about one point per pixel.
 
 use influxql::parse_duration;
 
-/// Up to which length in milliseconds an interval becomes which round one.
+/// Pairs of an exclusive upper bound and the interval to round to, in milliseconds.
 const ROUND: [(i64, i64); 27] = [
     (10, 1),
     (15, 10),

@@ -28,13 +28,15 @@ static REGEX_LITERAL: LazyLock<Regex> = LazyLock::new(|| {
 /// Why a query cannot be rebuilt.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InterpolationError {
-    #[error("the variable ${0} is not defined in the dashboard, or only Grafana knows its value")]
+    #[error(
+        "the variable ${0} is not defined in the dashboard, or its value is known only to Grafana"
+    )]
     Undefined(String),
     #[error("the variable ${0} has no saved value, and its options do not come from InfluxQL")]
     NoValue(String),
     #[error("the format in {0} is not supported")]
     Format(String),
-    #[error("it is longer than {} MiB with the values of its variables", QUERY_BYTES_MAX >> 20)]
+    #[error("the query exceeds {} MiB after its variables are interpolated", QUERY_BYTES_MAX >> 20)]
     TooLong,
 }
 
@@ -50,7 +52,7 @@ pub(super) struct Selection {
 /// The values of all variables for one time range.
 #[derive(Debug, Clone)]
 pub struct Scope {
-    /// A variable that has no value makes only the queries fail that use it.
+    /// A variable without a value fails only the queries that use it.
     variables: BTreeMap<String, Result<Selection, InterpolationError>>,
     /// Grafana's own variables. Those of the dashboard take precedence, which matters for `$interval`.
     built_in: BTreeMap<&'static str, Selection>,
@@ -177,7 +179,7 @@ impl Scope {
         self.range
     }
 
-    /// The scope of a panel's queries. Of a repeated panel, it is that of the first copy.
+    /// The scope of a panel's queries. A repeated panel uses the scope of its first copy.
     #[must_use]
     pub fn for_panel(&self, panel: &Panel) -> Self {
         let mut scope = self.clone();

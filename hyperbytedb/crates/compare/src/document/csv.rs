@@ -1,4 +1,4 @@
-//! Answers in CSV: one table for each statement, each with a heading.
+//! CSV responses: one table per statement, each with a header row.
 
 use std::collections::BTreeMap;
 

@@ -1,10 +1,10 @@
-//! Answers in MessagePack. They tell whole floats from integers, which JSON does not.
+//! MessagePack responses. Unlike JSON, they distinguish integral floats from integers.
 
 use rmpv::Value as Packed;
 use rmpv::decode::read_value_with_max_depth;
 use serde_json::{Map, Number, Value};
 
-/// More than lists in cells of rows need; the library counts each level twice.
+/// Enough for lists nested in cells; the library counts each level twice.
 const DEPTH_MAX: usize = 64;
 /// The extension type of times.
 const TIME: i8 = 5;

@@ -38,7 +38,7 @@ impl Examination<'_> {
         self.ask_writes(clients, options)?;
         // Without an old server, these are the only requests that show anything about the node.
         if !self.sides.has_old() || !options.clients.is_empty() {
-            self.require_comparison(first, "no request of a client was checked");
+            self.require_comparison(first, "no client request was checked");
         }
         Ok(())
     }
@@ -47,10 +47,7 @@ impl Examination<'_> {
         let Some(names) = self.names()? else {
             let reason =
                 "they need a measurement with a numeric field in a default retention policy";
-            self.skip(
-                Stage::Clients,
-                Skipped::new("the queries of clients", "", reason),
-            );
+            self.skip(Stage::Clients, Skipped::new("client queries", "", reason));
             return Ok(());
         };
         let clocks_agree = self.clocks_agree;
@@ -87,14 +84,14 @@ impl Examination<'_> {
             &scratch,
             questions(clients, &names, |needs| needs == Needs::Scratch),
         );
-        // Whatever happened, both servers get rid of it.
+        // Drop the database on both servers, whatever the result.
         let dropped = self.change(&format!("DROP DATABASE {}", quote_ident(&scratch)));
         asked?;
         self.notes.extend(dropped?);
         Ok(())
     }
 
-    /// Asks in turn, since a question may read what an earlier one wrote.
+    /// Runs the checks in order, since one may read what an earlier one wrote.
     fn write(&mut self, scratch: &str, questions: Vec<Question>) -> Result<(), ExamineError> {
         let failures = self.change(&format!("CREATE DATABASE {}", quote_ident(scratch)))?;
         if !failures.is_empty() {

@@ -8,9 +8,9 @@ use super::{Examination, ExamineError, Options, Stage};
 use crate::request::Request;
 use crate::skipped::Skipped;
 
-/// Measurements in policies that are looked at. Each costs the old server one request.
+/// The maximum number of tables to compare. Each costs the old server one request.
 const TABLES_MAX: usize = 20_000;
-/// Series of a measurement whose points are counted.
+/// The maximum number of series per measurement whose points are counted.
 const SERIES_MAX: usize = 1000;
 const HOUR: i64 = 3600 * 1_000_000_000;
 

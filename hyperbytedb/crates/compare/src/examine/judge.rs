@@ -10,7 +10,7 @@ use crate::document::{Document, Series};
 use crate::request::{Reply, Request};
 use crate::verdict::{Verdict, compare};
 
-/// `old` is `None` if there is no old server; the new one is then checked against the question's expectation.
+/// `old` is `None` if there is no old server; the new one is then checked against the check's expectation.
 pub fn judge(
     question: &Question,
     old: Option<&Result<Reply, NoReply>>,
@@ -70,7 +70,7 @@ fn qualify(question: &Question, verdict: Verdict, replies: &[(Side, &Reply)]) ->
     }
 }
 
-/// Returns true if both servers failed at the same statement, only with different words or statuses.
+/// Returns true if both servers failed at the same statement, only with different messages or statuses.
 fn is_wording(difference: &Difference) -> bool {
     let both_failed = !difference.old.is_null() && !difference.new.is_null();
     matches!(difference.kind, Kind::Error | Kind::Status) && both_failed

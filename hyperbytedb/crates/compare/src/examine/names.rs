@@ -1,4 +1,4 @@
-//! Names for the questions of clients: a measurement with points, a tag and a number.
+//! Picks values for the placeholders in client probes: a measurement with points, a tag and a numeric field.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -8,11 +8,11 @@ use influxql::quote_ident;
 use super::{Examination, ExamineError, Side};
 use crate::probe::Names;
 
-/// Measurements that are tried.
+/// The maximum number of measurements to try.
 const TRIES_MAX: usize = 20;
-/// Values of tags that are looked at.
+/// The maximum number of tag values to fetch.
 const VALUES_MAX: usize = 500;
-/// Stands in for the tag of a measurement that has none, as all of ioBroker's.
+/// The tag key to use for a measurement without tags, such as those of ioBroker.
 const ABSENT_TAG: &str = "host";
 const HOUR_MS: i64 = 3_600_000;
 

@@ -2,7 +2,7 @@
 //!
 //! With the tsi1 index, InfluxDB lists the series of the default policy unless the statement names one. With the
 //! in-memory index it lists those of all policies, as HyperbyteDB does. Excusing every additional series would hide real
-//! differences, so the new server is asked again for the default policy alone, and must then return InfluxDB's response.
+//! differences, so the new server is queried again for the default policy only, and must then match InfluxDB.
 
 use influxql::ast::{Measurement, MeasurementName, Source, Statement};
 use influxql::parse_query;

@@ -57,7 +57,7 @@ impl Examination<'_> {
             (log.writes, "change data or the schema"),
             (
                 deferred.iter().map(|logged| logged.count).sum(),
-                "list continuous queries or subscriptions, which the new server gets last",
+                "list continuous queries or subscriptions, which are migrated last",
             ),
         ] {
             if count > 0 {
@@ -104,7 +104,7 @@ impl Examination<'_> {
     }
 }
 
-/// Returns true for lists that the new server gets when the old one is off. The schema's notes name them.
+/// Returns true if the request lists objects that are migrated last, after the old server is stopped.
 fn comes_last(request: &Request) -> bool {
     let statements = request
         .statements()

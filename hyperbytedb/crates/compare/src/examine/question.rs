@@ -1,4 +1,4 @@
-//! One question to both servers, and what came of it.
+//! One request that is sent to both servers, and its outcome.
 
 use std::time::Duration;
 
@@ -11,11 +11,11 @@ use crate::probe::Expectation;
 use crate::request::{Reply, Request};
 use crate::verdict::{Verdict, compare};
 
-/// How long to wait before each further look.
+/// The delay before each retry.
 const PAUSE: Duration = Duration::from_secs(1);
-/// How many further looks a difference gets.
+/// How many times a check that found a difference is retried.
 const LOOKS: usize = 2;
-/// The size of all replies that are kept for further looks.
+/// The maximum total size of the replies that are retained for retries.
 const KEPT_BYTES_MAX: usize = 64 << 20;
 
 /// A request that both servers get.
@@ -25,14 +25,14 @@ pub struct Question {
     /// The client and the purpose.
     pub name: String,
     pub request: Request,
-    /// The consequence if the answers differ.
+    /// The consequence if the responses differ.
     pub meaning: String,
     /// The advice for that case.
     pub advice: String,
     pub expectation: Expectation,
 }
 
-/// The outcome of a question.
+/// The outcome of a check.
 #[derive(Debug, Clone, Serialize)]
 pub struct Finding {
     pub stage: Stage,
@@ -82,17 +82,16 @@ impl Question {
     }
 }
 
-/// A difference that is to be looked at again.
+/// A check that found a difference and will be retried.
 struct Doubt {
-    /// The number of its finding.
+    /// The index of its finding.
     finding: usize,
     question: Question,
     old: Reply,
 }
 
 impl Examination<'_> {
-    /// Asks questions that only read. Those with different answers are asked again, since an old server may disagree
-    /// with itself.
+    /// Runs read-only checks. Those that find a difference are retried, since the old server's responses may vary.
     pub(super) fn ask_all(&mut self, questions: Vec<Question>) -> Result<(), ExamineError> {
         if let Some(first) = questions.first() {
             self.sides.surroundings.hear(first.stage, questions.len());
@@ -148,7 +147,7 @@ impl Examination<'_> {
         Ok(())
     }
 
-    /// Lets a query end at the instant of this examination.
+    /// Makes a query end at the cutoff time of this examination.
     fn settle(&mut self, request: &mut Request) {
         request
             .ignored_databases
@@ -163,7 +162,7 @@ impl Examination<'_> {
         request.kept_since = self.schema.kept_since(&database, &text, self.instant);
     }
 
-    /// Asks both servers once. Gives the reply of the old one, too.
+    /// Sends the request to both servers once. Also returns the old server's reply.
     pub(super) fn ask(
         &mut self,
         question: &Question,

@@ -1,4 +1,4 @@
-//! Whether both servers answer, what they are, and whether their clocks agree.
+//! Checks that both servers are reachable, reads their versions, and compares their clocks.
 
 use std::time::Duration;
 
@@ -47,7 +47,7 @@ impl Examination<'_> {
         {
             self.clocks_agree = false;
             self.notes.push(format!(
-                "the clocks of the servers differ by {} s: points that are written without a timestamp get different ones",
+                "the clocks of the servers differ by {} s: points written without a timestamp get different timestamps",
                 old.abs_diff(new)
             ));
         }

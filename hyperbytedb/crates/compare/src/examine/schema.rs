@@ -1,4 +1,4 @@
-//! Databases, retention policies, users and rights, compared as sets: the new server may have more.
+//! Databases, retention policies, users and privileges, compared as sets: the new server may have more.
 
 use std::collections::BTreeMap;
 
@@ -44,7 +44,7 @@ pub struct Database {
 pub struct Policy {
     pub name: String,
     pub is_default: bool,
-    /// In nanoseconds; 0 for ever.
+    /// In nanoseconds; 0 means infinite.
     pub duration: i64,
     /// The names and types of fields by measurement.
     pub fields: BTreeMap<String, Vec<(String, String)>>,
@@ -57,7 +57,7 @@ pub struct Failure {
     message: String,
 }
 
-/// A row of an answer: its series, and its cells by column.
+/// A row of a result: its series, and its cells by column.
 pub struct Row {
     pub series: String,
     cells: BTreeMap<String, Value>,
@@ -77,7 +77,7 @@ impl Row {
 }
 
 impl Schema {
-    /// The time up to which points that statements read may have expired. `None` if their policies keep all.
+    /// The time up to which points that statements read may have expired. `None` if their policies are infinite.
     #[must_use]
     pub fn kept_since(&self, database: &str, statements: &str, instant: i64) -> Option<i64> {
         let query = parse_query(statements).ok()?;
@@ -194,7 +194,7 @@ impl List<'_> {
 }
 
 impl Examination<'_> {
-    /// The rows of an answer, or why there is none.
+    /// Runs a statement and returns its rows or its failure.
     pub(super) fn rows(
         &mut self,
         side: Side,
@@ -233,7 +233,7 @@ impl Examination<'_> {
         Ok(Ok(rows.collect()))
     }
 
-    /// Rows without which nothing can be examined.
+    /// Runs a statement whose failure aborts the examination.
     pub(super) fn required_rows(
         &mut self,
         side: Side,
@@ -292,7 +292,7 @@ impl Examination<'_> {
         both.retain(|name| new.iter().any(|row| row.text("user") == *name));
         for user in both {
             let rights = List {
-                name: &format!("rights of {user}"),
+                name: &format!("privileges of {user}"),
                 statement: &format!("SHOW GRANTS FOR {}", quote_ident(user)),
                 key: "database",
                 columns: &["privilege"],
@@ -413,7 +413,7 @@ impl Examination<'_> {
         };
         let (name, statement) = (list.name.to_string(), list.statement.to_string());
         self.findings.push(Finding {
-            meaning: "The new server lacks a part of the schema.".to_string(),
+            meaning: "Part of the schema is missing on the new server.".to_string(),
             advice: list.advice.to_string(),
             ..Finding::untimed(Stage::Schema, name, statement, verdict)
         });
@@ -444,7 +444,7 @@ impl Examination<'_> {
             if !missing.is_empty() {
                 let list = missing.join(", ");
                 self.notes.push(format!(
-                    "the new server gets these {what} from `hyperbytedb migrate finish`: {list}"
+                    "`hyperbytedb migrate finish` will create these {what} on the new server: {list}"
                 ));
             }
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::{ExamineError, NoReply, Options, Server, Surroundings};
 use crate::request::{Reply, Request};
 
-/// Requests without a reply, one after another, after which a server must answer a ping or counts as gone.
+/// After this many consecutive requests without a reply, a server must respond to a ping or is unreachable.
 const SILENT_MAX: u32 = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,9 +30,9 @@ pub struct Sides<'a> {
     new: &'a mut dyn Server,
     pub surroundings: &'a mut dyn Surroundings,
     scratch: Option<String>,
-    /// The least time between two requests to the old server, in nanoseconds.
+    /// The minimum time between two requests to the old server, in nanoseconds.
     pause: i64,
-    /// When the old server may be asked again.
+    /// The earliest time of the next request to the old server.
     free_at: i64,
     silent: [u32; 2],
 }
@@ -60,7 +60,7 @@ impl<'a> Sides<'a> {
         self.old.is_some()
     }
 
-    /// The server that the questions are made for.
+    /// The server whose schema the checks are built from.
     pub fn leading(&self) -> Side {
         match self.has_old() {
             true => Side::Old,
@@ -68,10 +68,10 @@ impl<'a> Sides<'a> {
         }
     }
 
-    /// Asks one server.
+    /// Sends a request to one server.
     ///
     /// # Errors
-    /// The outer one when the server is gone.
+    /// The outer error means that the server is unreachable.
     pub fn ask(
         &mut self,
         side: Side,
@@ -88,7 +88,7 @@ impl<'a> Sides<'a> {
         if self.silent[side as usize] < SILENT_MAX {
             return Ok(reply);
         }
-        // Slow queries are no reason to end.
+        // Slow queries alone do not abort the examination.
         match self.send(side, &Request::get("/ping")) {
             Ok(_) => self.silent[side as usize] = 0,
             Err(reason) => return Err(ExamineError::Unreachable { side, reason }),
@@ -111,7 +111,7 @@ impl<'a> Sides<'a> {
         }
     }
 
-    /// The only door for requests, so that nothing is written outside of the scratch database.
+    /// Guards every request, so that nothing is written outside the scratch database.
     fn may_send(&self, request: &Request) -> bool {
         let names = |scratch: &String| {
             let is_in = |bytes: &[u8]| {

@@ -13,7 +13,7 @@ const NOW: i64 = 1_700_000_000_000_000_000;
 
 type Change = dyn FnMut(&Request, &mut Reply);
 
-/// A server with one database. `change` makes its answers wrong.
+/// A server with one database. `change` injects faults into its replies.
 struct Model {
     asked: Vec<Request>,
     change: Box<Change>,
@@ -82,12 +82,12 @@ impl Server for Model {
     }
 }
 
-/// A clock that stands still unless somebody waits.
+/// A clock that advances only by sleeping.
 #[derive(Default)]
 struct Stopwatch {
     waited: Duration,
     waits: usize,
-    /// Says that the user wants to stop after so many waits.
+    /// Simulates a cancellation after this many sleeps.
     stops_after: Option<usize>,
 }
 
@@ -140,7 +140,7 @@ fn equal_servers_are_the_same_and_nothing_is_written_unasked() {
 
 #[test]
 fn a_scratch_database_takes_all_writes_and_goes_when_the_user_stops() {
-    // Gives how often the clock was asked to wait, and how many requests wrote.
+    // Returns the number of sleeps and the number of write requests.
     let examined = |stops_after| {
         let (mut old, mut new) = (Model::sound(), Model::sound());
         let mut clock = Stopwatch {
@@ -208,7 +208,7 @@ fn a_fault_is_named_with_both_answers() {
     }
 }
 
-/// Of several series with the same time HyperbyteDB takes the larger value, which excuses no wrong one.
+/// For equal timestamps HyperbyteDB returns the larger value, but that must not excuse a wrong value.
 #[test]
 fn a_larger_last_value_is_harmless_only_if_each_series_agrees() {
     for (is_wrong, different) in [(false, 0), (true, 1)] {
@@ -274,7 +274,7 @@ fn a_server_that_is_gone_ends_the_examination() {
     let error = ended.unwrap_err();
     assert_eq!(
         error.to_string(),
-        "the new server does not answer: connection refused"
+        "the new server is unreachable: connection refused"
     );
     let mut closed = Model::new(|_, reply| {
         reply.status = 401;
@@ -288,7 +288,7 @@ fn a_server_that_is_gone_ends_the_examination() {
     );
     let error = ended.unwrap_err().to_string();
     assert!(
-        error.starts_with("the old server refused SHOW DATABASES: authorization failed"),
+        error.starts_with("the old server rejected SHOW DATABASES: authorization failed"),
         "{error}"
     );
 }

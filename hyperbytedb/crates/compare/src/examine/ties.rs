@@ -1,6 +1,6 @@
-//! Whether a difference comes from several series with points of the same time, whose order InfluxDB leaves open.
+//! Checks whether a difference comes from ties: equal timestamps in several series, which InfluxDB orders arbitrarily.
 //!
-//! The same statement for each series by itself has no such points, so both servers must agree on it.
+//! The same statement grouped by series has no ties, so both servers must agree on it.
 
 use influxql::ast::{Expr, SelectStatement, Source, Statement, WildcardKind};
 use influxql::parse_query;
@@ -11,7 +11,7 @@ use crate::request::Reply;
 use crate::verdict::Verdict;
 
 impl Examination<'_> {
-    /// Asks both servers. What is harmless only if series have points of the same time is proved by a second question.
+    /// Runs a check. A difference that is harmless only if there are ties is verified with a second query.
     pub(super) fn ask_surely(
         &mut self,
         question: &Question,
@@ -42,7 +42,7 @@ impl Examination<'_> {
     }
 }
 
-/// The same statements for each series by itself.
+/// Rewrites the statements to group by series.
 fn by_series(text: &str) -> Option<String> {
     let mut query = parse_query(text).ok()?;
     for statement in &mut query.statements {

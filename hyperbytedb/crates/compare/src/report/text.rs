@@ -1,4 +1,4 @@
-//! The report as text. Long lists are cut here; the JSON report has everything.
+//! The report as text. Long lists are truncated here; the JSON report has everything.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
@@ -125,7 +125,7 @@ impl Report {
                 ),
                 Verdict::BothFailed => (
                     "failed",
-                    "both responses were too slow, too large, or broken off",
+                    "both responses were too slow, too large, or interrupted",
                 ),
                 _ => continue,
             };

@@ -1,4 +1,4 @@
-//! Rules for requests as such, and for writes.
+//! Rules for HTTP requests in general, and for writes.
 
 use serde_json::Value;
 
@@ -11,7 +11,7 @@ const NOT_EXECUTED: &str = "not executed";
 pub const RULES: &[Rule] = &[
     Rule {
         id: "paths-of-later-versions",
-        sentence: "Some paths came with InfluxDB 1.8 and later.",
+        sentence: "Some endpoints exist only in InfluxDB 1.8 and later.",
         explains: |_, difference| {
             let is_unknown = difference.old == "404 404 page not found";
             is_unknown
@@ -23,12 +23,12 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "unknown-database",
-        sentence: "Who has no right on a database does not learn whether it exists.",
+        sentence: "A user without privileges on a database cannot find out whether it exists.",
         explains: |asked, difference| is_write(asked) && turns(difference, 404, 403),
     },
     Rule {
         id: "password-in-error",
-        sentence: "Errors show no passwords.",
+        sentence: "Passwords are redacted in errors.",
         explains: |_, difference| {
             let is_hidden = difference
                 .new
@@ -39,7 +39,7 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "write-limits",
-        sentence: "Points outside FUTURE LIMIT and PAST LIMIT are refused with the words by which clients know not to try again.",
+        sentence: "Points outside FUTURE LIMIT and PAST LIMIT are rejected with the error text that stops clients from retrying.",
         explains: |_, difference| {
             let has =
                 |value: &Value, words| value.as_str().is_some_and(|text| text.contains(words));
@@ -51,7 +51,7 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "database-that-exists",
-        sentence: "CREATE DATABASE without SHARD DURATION does not conflict with the one that the database has.",
+        sentence: "CREATE DATABASE without SHARD DURATION does not conflict with the shard duration of an existing database.",
         explains: |asked, difference| {
             let conflicts = difference
                 .old
@@ -66,7 +66,7 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "after-a-failed-statement",
-        sentence: "InfluxDB 1.6 says \"not executed\" in the place of the error of one among several statements.",
+        sentence: "InfluxDB 1.6 returns \"not executed\" instead of the actual error in a multi-statement query.",
         explains: |asked, difference| match difference.kind {
             Kind::Error => difference.old == NOT_EXECUTED && difference.new.is_string(),
             Kind::Statements => String::from_utf8_lossy(&asked.old.body).contains(NOT_EXECUTED),
@@ -75,7 +75,7 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "counters-for-admins",
-        sentence: "With authentication, /debug/vars is for admins, since it names all databases.",
+        sentence: "With authentication, /debug/vars requires an admin, since it lists all databases.",
         explains: |asked, difference| {
             let is_refused = turns(difference, 200, 401) || turns(difference, 200, 403);
             is_refused && asked.request.path().ends_with("/debug/vars")
@@ -83,14 +83,14 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "delete-of-two-measurements",
-        sentence: "No point is of two measurements, so a delete of both is refused.",
+        sentence: "A delete predicate with two measurements is rejected, since it can match no point.",
         explains: |asked, difference| {
             asked.request.path().ends_with("/api/v2/delete") && turns(difference, 204, 400)
         },
     },
     Rule {
         id: "lines-of-windows",
-        sentence: "InfluxDB refuses some lines that end as on Windows, and keeps a part of the end in strings.",
+        sentence: "InfluxDB rejects some lines with CRLF endings, and keeps part of the line ending in strings.",
         explains: |asked, difference| {
             let has_ends = asked.request.body.windows(2).any(|pair| pair == b"\r\n");
             is_write(asked) && has_ends && turns(difference, 400, 204)
@@ -98,12 +98,12 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "unknown-encoding",
-        sentence: "A write in an encoding other than gzip is refused instead of stored as it is.",
+        sentence: "A write in an encoding other than gzip is rejected instead of stored undecoded.",
         explains: |asked, difference| is_write(asked) && is_status(&difference.new, 415),
     },
     Rule {
         id: "bytes-that-are-not-utf-8",
-        sentence: "Lines with bytes that are not UTF-8 are refused, since no statement could name them.",
+        sentence: "Lines with invalid UTF-8 are rejected, since no statement could refer to them.",
         explains: |asked, difference| {
             let is_text = std::str::from_utf8(&asked.request.body).is_ok();
             is_write(asked) && !is_text && turns(difference, 204, 400)
@@ -111,24 +111,24 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "spaces-in-url",
-        sentence: "Spaces in a URL that are not encoded belong to the parameter.",
+        sentence: "Unencoded spaces in a URL are part of the parameter value.",
         explains: |asked, difference| {
             asked.request.target.contains(' ') && turns(difference, 400, 200)
         },
     },
     Rule {
         id: "semicolon-in-url",
-        sentence: "A semicolon in a URL belongs to the parameter; in InfluxDB up to Go 1.16 it ends it.",
+        sentence: "A semicolon in a URL is part of the parameter value; InfluxDB built with Go 1.16 or older treats it as a separator.",
         explains: |asked, _| asked.request.target.contains(';'),
     },
     Rule {
         id: "long-head",
-        sentence: "The head of a request has a limit, which can be set.",
+        sentence: "The size of the request line and headers has a configurable limit.",
         explains: |_, difference| is_status(&difference.new, 431),
     },
     Rule {
         id: "errors-of-http",
-        sentence: "Errors of HTTP itself are JSON, too.",
+        sentence: "HTTP protocol errors are also returned as JSON.",
         explains: |asked, difference| {
             let is_of_http = [400, 408, 414, 431, 505].contains(&asked.old.status);
             let was_text = asked.old.header("content-type").starts_with("text/plain");
@@ -137,7 +137,7 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "nesting",
-        sentence: "Very deeply nested statements are refused.",
+        sentence: "Very deeply nested statements are rejected.",
         explains: |_, difference| {
             let is_deep =
                 |text: &str| text.contains("operators deep") || text.contains("subqueries");
@@ -150,7 +150,7 @@ fn is_write(asked: &Asked) -> bool {
     asked.request.path().ends_with("/write")
 }
 
-/// A difference of the status begins with it.
+/// The values of a status difference start with the status code.
 fn is_status(value: &Value, status: u16) -> bool {
     let text = value.as_str().unwrap_or_default();
     text.split(' ').next() == Some(&status.to_string())

@@ -9,7 +9,7 @@ use crate::difference::{Difference, Kind};
 use crate::number::is_close;
 use crate::verdict::Asked;
 
-/// Floats above it are all whole, so that JSON shows them as integers.
+/// All larger floats are integral, so JSON shows them as integers.
 const WHOLE: f64 = 9_007_199_254_740_992.0;
 const NANOSECONDS: i64 = 1_000_000_000;
 const HOUR: i64 = 3600 * NANOSECONDS;
@@ -28,7 +28,7 @@ const IN_ORDER: [&str; 8] = [
 pub const RULES: &[Rule] = &[
     Rule {
         id: "float-sums",
-        sentence: "No order of adding floats is promised, so the last digits of a sum may differ.",
+        sentence: "The order of float additions is unspecified, so the last digits of a sum may differ.",
         explains: |asked, difference| {
             let is_large = |value: &Value| value.as_f64().is_some_and(|value| value.abs() > WHOLE);
             let is_near = match (&difference.old, &difference.new) {
@@ -42,7 +42,7 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "expired-points",
-        sentence: "Points older than their retention policy are gone at once, not when their whole shard has expired.",
+        sentence: "Points older than their retention policy are removed immediately, not when their whole shard has expired.",
         explains: |asked, difference| {
             let limit = asked.request.kept_since;
             let time = nanoseconds(asked, &difference.row);
@@ -52,7 +52,7 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "slimit-over-shards",
-        sentence: "InfluxDB counts SLIMIT and SOFFSET in every shard group by itself.",
+        sentence: "InfluxDB applies SLIMIT and SOFFSET to each shard group separately.",
         explains: |asked, difference| {
             let may_span_shards = |select: &SelectStatement| {
                 let range = split_condition(select.condition.as_ref(), 0, None);
@@ -67,7 +67,7 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "offset-without-limit",
-        sentence: "InfluxDB gives one row of each group and shard group for OFFSET without LIMIT.",
+        sentence: "InfluxDB returns one row per group and shard group for OFFSET without LIMIT.",
         explains: |asked, difference| {
             let is_skipping = |select: &SelectStatement| select.offset > 0 && select.limit == 0;
             is_of_rows(difference) && any(asked, difference, is_skipping)
@@ -97,17 +97,17 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "offset-at-clock-change",
-        sentence: "Buckets with an offset lie elsewhere in InfluxDB up to 1.8.3 where the clocks change.",
+        sentence: "At a daylight saving transition, InfluxDB up to 1.8.3 aligns time buckets with an offset differently.",
         explains: |asked, difference| is_at_clock_change(asked, difference, true),
     },
     Rule {
         id: "clock-change",
-        sentence: "Buckets in which the clocks change differ in InfluxDB by the order and the function.",
+        sentence: "At a daylight saving transition, InfluxDB's time buckets depend on the sort order and the function.",
         explains: |asked, difference| is_at_clock_change(asked, difference, false),
     },
     Rule {
         id: "buckets-from-a-time",
-        sentence: "InfluxDB refuses a time as the offset of GROUP BY time().",
+        sentence: "InfluxDB rejects a timestamp as the offset of GROUP BY time().",
         explains: |asked, difference| {
             let begins_at_text = |select: &SelectStatement| {
                 let offset = bucket(select).and_then(|arguments| arguments.get(1));
@@ -151,7 +151,7 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "integral-in-two-series",
-        sentence: "InfluxDB may give the last bucket of integral() in a second series of the same tags.",
+        sentence: "InfluxDB may return the last bucket of integral() in a second series with the same tags.",
         explains: |asked, difference| {
             let kind = matches!(
                 difference.kind,
@@ -162,7 +162,7 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "points-of-one-time",
-        sentence: "InfluxDB gives points of several series with the same time in any order, which LIMIT, integral() and others show.",
+        sentence: "InfluxDB returns points with equal timestamps from several series in arbitrary order, which affects LIMIT, integral() and others.",
         explains: |asked, difference| {
             let cuts = |select: &SelectStatement| {
                 merges_series(select) && !select.has_call() && select.limit + select.offset > 0
@@ -177,7 +177,7 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "first-last-of-one-time",
-        sentence: "Of several series with the same time, InfluxDB takes any for first() and last(), HyperbyteDB the larger value.",
+        sentence: "For equal timestamps in several series, first() and last() return an arbitrary value in InfluxDB and the largest in HyperbyteDB.",
         explains: |asked, difference| {
             let (old, new) = (difference.old.as_f64(), difference.new.as_f64());
             let is_larger = old.zip(new).is_some_and(|(old, new)| new > old);
@@ -188,7 +188,7 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "partial-mark",
-        sentence: "InfluxDB 1.6 marks more than 10,000 rows as partial although all are there.",
+        sentence: "InfluxDB 1.6 marks results of more than 10,000 rows as partial even when they are complete.",
         explains: |_, difference| {
             difference.kind == Kind::Partial && difference.old == Value::Bool(true)
         },
@@ -218,24 +218,24 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "count-hll",
-        sentence: "InfluxDB estimates count_hll(); HyperbyteDB counts.",
+        sentence: "InfluxDB estimates count_hll(); HyperbyteDB counts exactly.",
         explains: |asked, difference| calls(asked, difference, &["count_hll", "sum_hll"]),
     },
     Rule {
         id: "mode-of-equals",
-        sentence: "Of values that are equally frequent, mode() in InfluxDB takes any.",
+        sentence: "For equally frequent values, mode() in InfluxDB returns an arbitrary one.",
         explains: |asked, difference| {
             difference.kind == Kind::Value && calls(asked, difference, &["mode"])
         },
     },
     Rule {
         id: "into-refused-points",
-        sentence: "SELECT INTO writes all points that its target takes, not only those before the first refused one.",
+        sentence: "SELECT INTO writes all points that its target accepts, not only those before the first rejected one.",
         explains: |asked, difference| any(asked, difference, |select| select.target.is_some()),
     },
 ];
 
-/// All levels of a `SELECT`.
+/// A `SELECT` and all its subqueries.
 fn levels(select: &SelectStatement) -> Vec<&SelectStatement> {
     let mut all = vec![select];
     let mut at = 0;
@@ -276,7 +276,7 @@ fn merges_series(select: &SelectStatement) -> bool {
         .any(|one| matches!(one, Expr::Wildcard(_)))
 }
 
-/// Returns true for a function that takes points as they come, not the results of another function.
+/// Returns true for a function that depends on the order of raw points, not the results of another function.
 fn follows_points(expr: &Expr) -> bool {
     match expr {
         Expr::Call { name, args } => {
@@ -337,7 +337,7 @@ fn is_at_clock_change(asked: &Asked, difference: &Difference, has_offset: bool) 
         })
 }
 
-/// A time of an answer in nanoseconds.
+/// Converts a timestamp in a response to nanoseconds.
 fn nanoseconds(asked: &Asked, time: &Value) -> Option<i64> {
     if let Some(text) = time.as_str() {
         return chrono::DateTime::parse_from_rfc3339(text)

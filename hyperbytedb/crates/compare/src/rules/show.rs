@@ -26,7 +26,7 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "retention-policy-columns",
-        sentence: "The columns of write limits, new in 1.12, stand behind the others.",
+        sentence: "The write limit columns, new in 1.12, come after the other columns.",
         explains: |asked, difference| {
             let is_limit = |value: &Value| {
                 value
@@ -46,7 +46,7 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "series-cardinality",
-        sentence: "InfluxDB estimates the number of series, and 1.6 has another name for the column.",
+        sentence: "InfluxDB estimates the number of series, and 1.6 names the column differently.",
         explains: |asked, difference| match statement(asked, difference) {
             Some(Statement::ShowSeriesCardinality(show)) => {
                 !show.exact && difference.kind != Kind::Error
@@ -77,7 +77,7 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "names-of-a-time",
-        sentence: "InfluxDB lists the names of whole shard groups; HyperbyteDB keeps to the time in WHERE.",
+        sentence: "InfluxDB lists the names of whole shard groups; HyperbyteDB applies the exact time range in WHERE.",
         explains: |asked, difference| {
             let has_time = |show: &Show| {
                 show.condition
@@ -89,7 +89,7 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "tag-values-cardinality-of-a-time",
-        sentence: "InfluxDB counts nothing for most times in WHERE.",
+        sentence: "InfluxDB counts no tag values for most time conditions in WHERE.",
         explains: |asked, difference| match statement(asked, difference) {
             Some(Statement::ShowTagValuesCardinality(count)) => {
                 let condition = &count.show.condition;
@@ -100,7 +100,7 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "cardinality-of-tag-keys",
-        sentence: "InfluxDB decides for each key anew when _tagKey stands beside OR.",
+        sentence: "InfluxDB evaluates the condition separately for each key when _tagKey is combined with OR.",
         explains: |asked, difference| match statement(asked, difference) {
             Some(Statement::ShowTagValuesCardinality(count)) => {
                 let is_key =
@@ -115,7 +115,7 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "tag-compared-to-tag",
-        sentence: "One tag compared to another is refused, since mostly a value was put in double quotes.",
+        sentence: "Comparing two tags is rejected, since it usually means that a value was put in double quotes.",
         explains: |asked, difference| {
             let compares_tags = |expr: &Expr| match expr {
                 Expr::Binary { lhs, rhs, .. } => is_name(lhs) && is_name(rhs),
@@ -127,7 +127,7 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "literals-in-show",
-        sentence: "InfluxDB 1.6 refuses or passes over literals, and values on the left.",
+        sentence: "InfluxDB 1.6 rejects or ignores boolean literals, and values on the left of a comparison.",
         explains: |asked, difference| {
             let is_odd = |expr: &Expr| match expr {
                 Expr::Boolean(_) => true,
@@ -139,7 +139,7 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         id: "subscriptions-as-csv",
-        sentence: "InfluxDB's CSV knows no lists, such as the destinations of a subscription.",
+        sentence: "InfluxDB's CSV does not support lists, such as the destinations of a subscription.",
         explains: |asked, difference| {
             let is_csv = asked.old.header("content-type").contains("csv");
             is_csv

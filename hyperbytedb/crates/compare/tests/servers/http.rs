@@ -9,7 +9,7 @@ use compare::request::{Reply, Request};
 use process_tests::Client;
 use ureq::SendBody;
 
-/// A server that is asked by HTTP.
+/// A server that is reached over HTTP.
 pub struct Http(pub Client);
 
 impl Server for Http {

@@ -1,4 +1,4 @@
-//! Examines a real InfluxDB 1.x beside itself, sound and with planted faults.
+//! Compares a real InfluxDB 1.x with itself, both unchanged and with injected faults.
 
 mod http;
 
@@ -14,10 +14,10 @@ use http::{Http, Wall};
 use process_tests::{Client, InfluxDb, tools};
 use serde_json::{Value, json};
 
-/// A part of a statement, and what is wrong with the answer to it.
+/// A substring of a statement, and the fault to inject into its response.
 type Fault = (&'static str, fn(&mut Reply));
 
-/// Changes the answers to some statements.
+/// Changes the responses to some statements.
 struct Faulty {
     server: Http,
     faults: Vec<Fault>,
@@ -33,9 +33,9 @@ impl Server for Faulty {
     }
 }
 
-/// Changes the first result of an answer.
+/// Changes the first result of a response.
 fn change(reply: &mut Reply, change: fn(&mut Value)) {
-    let mut document: Value = serde_json::from_slice(&reply.body).expect("an answer in JSON");
+    let mut document: Value = serde_json::from_slice(&reply.body).expect("a JSON response");
     change(&mut document["results"][0]);
     reply.body = document.to_string().into_bytes();
 }

@@ -108,7 +108,7 @@ impl Annotations {
         self.used = self.added.len();
     }
 
-    /// Forgets the annotations of the previous header's columns.
+    /// Clears the annotations of the previous header's columns.
     pub(super) fn forget_columns(&mut self) {
         (self.datatypes, self.groups, self.defaults) = Default::default();
     }
@@ -215,7 +215,7 @@ impl Annotations {
                 column.default = annotation(&self.defaults);
             }
             let is_group = annotation(&self.groups).trim() == "true";
-            // In a Flux result, the columns beside `_value` identify the series.
+            // In a Flux result, the columns other than `_value` identify the series.
             let is_tag = is_group || is_unannotated && has_value_column && !cell.contains('|');
             if is_tag && matches!(column.role, Role::Field | Role::Time) {
                 column.role = Role::Tag;
@@ -254,7 +254,7 @@ fn keep_one(columns: &mut [Column], role: Role, flux_name: &str) {
         if has_role(column) && Some(index) != kept {
             column.role = Role::Field;
             column.note = Some(format!(
-                "column {:?} is stored as a string field, because a later column has its role",
+                "column {:?} is stored as a string field, because a later column has the same role",
                 column.name
             ));
         }

@@ -50,20 +50,18 @@ pub enum CsvError {
     #[error("{0}")]
     Read(#[from] io::Error),
     #[error(
-        "cannot use a temporary file to find rows that replace each other: {0}; set TMPDIR to a directory with free space"
+        "cannot use a temporary file to detect duplicate rows: {0}; set TMPDIR to a directory with free space"
     )]
     TemporaryFile(io::Error),
     #[error("the file changed during the import; import it again")]
     Changed,
     #[error(
-        "line {line} is not UTF-8; in windows-1252 it reads {preview:?}. If that is right, use --encoding windows-1252, otherwise another encoding such as windows-1251 or gbk"
+        "line {line} is not UTF-8; decoded as windows-1252 it is {preview:?}. If that is correct, use --encoding windows-1252; otherwise try another encoding such as windows-1251 or gbk"
     )]
     NotUtf8 { line: u64, preview: String },
-    #[error("line {line}: a quotation mark is opened and not closed")]
+    #[error("line {line}: a quotation mark is not closed")]
     UnclosedQuote { line: u64 },
-    #[error(
-        "line {line}: the row is longer than 16 MiB; look for a quotation mark that is not closed"
-    )]
+    #[error("line {line}: the row is longer than 16 MiB; check for an unclosed quotation mark")]
     RowTooLong { line: u64 },
     #[error("line {line}: the values of #concat are longer than 16 MiB")]
     ConcatTooLong { line: u64 },
@@ -88,7 +86,7 @@ pub enum CsvError {
         columns: String,
     },
     #[error(
-        "use --time to name the column with the time, or several that form it; the columns are: {columns}"
+        "use --time to name the time column (or several columns to combine); the columns are: {columns}"
     )]
     NoTimeColumn { columns: String },
     #[error(
@@ -100,19 +98,19 @@ pub enum CsvError {
     )]
     ReservedName,
     #[error(
-        "line {line} looks like the header of another table, but has no column {time:?}; import each table from a file of its own"
+        "line {line} looks like the header of another table, but has no column {time:?}; import each table from a separate file"
     )]
     UnknownHeader { line: u64, time: String },
     #[error("#concat refers to {name:?}, but the columns are: {columns}")]
     UnknownPlaceholder { name: String, columns: String },
-    #[error("the table has a column _field but none called _value")]
+    #[error("the table has a _field column but no _value column")]
     NoValueColumn,
-    #[error("the rows above the header in line {line} look like data; import them from a file of their own, or skip them with --skip-rows {}", line - 1)]
+    #[error("the rows above the header in line {line} look like data; import them from a separate file, or skip them with --skip-rows {}", line - 1)]
     DataAboveHeader { line: u64 },
     #[error("use --measurement to name the measurement")]
     NoMeasurement,
     #[error(
-        "the file has the measurements {0:?} and {1:?}, which --measurement would merge; leave it out, or use --tags to keep their column as a tag"
+        "the file has the measurements {0:?} and {1:?}, which --measurement would merge; omit --measurement, or use --tags to store the measurement column as a tag"
     )]
     SeveralMeasurements(String, String),
     #[error("column {column:?}: {cell} can be read as different times; choose with {choices}")]
@@ -132,11 +130,11 @@ pub enum CsvError {
     )]
     Period { column: String, cell: Cell },
     #[error(
-        "column {column:?}: the zone abbreviation in {cell} is not one of the time zone in use; give --timezone a zone that has it at that time, such as Europe/Berlin for CET and CEST"
+        "column {column:?}: the zone abbreviation in {cell} does not match the time zone in use; set --timezone to a zone that uses this abbreviation at that time, such as Europe/Berlin for CET and CEST"
     )]
     ZoneAbbreviation { column: String, cell: Cell },
     #[error(
-        "line {line}: this local time occurs twice, because clocks are set back, and the order of rows does not show which is meant; use --ambiguous-time 'earlier' or --ambiguous-time 'later'"
+        "line {line}: this local time occurs twice, because clocks are set back, and the order of rows does not resolve the ambiguity; use --ambiguous-time 'earlier' or --ambiguous-time 'later'"
     )]
     RepeatedHour { line: u64 },
     #[error(
@@ -144,7 +142,7 @@ pub enum CsvError {
     )]
     AmbiguousDecimal { column: String, cell: Cell },
     #[error(
-        "column {column:?} has both numbers and {cell}; use --missing {} if that stands for no value, or {} to store the column as text",
+        "column {column:?} has both numbers and {cell}; use --missing {} if it marks a missing value, or {} to store the column as text",
         argument(&cell.value), types_option(column, "string")
     )]
     PlaceholderAmongNumbers { column: String, cell: Cell },

@@ -143,7 +143,7 @@ impl Field {
         contrary.or(unsupported.filter(|_| !self.has_certain_groups))
     }
 
-    /// A number among whole ones whose separator could mean the other thing, with its meaning by this decimal separator.
+    /// An ambiguous number among integers, and what its separator marks given this decimal separator.
     pub(super) fn inferred_separator(&self, mark: DecimalMark) -> Option<(&Cell, &'static str)> {
         let is_unproven = self.integer.is_some() && self.requires.any().is_none();
         let decimal = self.ambiguous.get(mark).filter(|_| is_unproven);

@@ -173,7 +173,7 @@ impl Sample {
     }
 }
 
-/// Tells a time from a column name such as `PM10`, whatever its format.
+/// Distinguishes a time from a column name such as `PM10`, whatever its format.
 pub(super) fn resembles_time(text: &str) -> bool {
     text.starts_with(|first: char| first.is_ascii_digit() || first == '-')
         || text.bytes().filter(u8::is_ascii_digit).count() >= 4
@@ -202,7 +202,7 @@ fn delimiter_for_columns(samples: &[Sample], columns: &[String]) -> Result<u8, C
         _ => {
             let cells = samples.iter().map(Sample::typical_width).max().unwrap_or(0);
             let reason = format!(
-                "these are {} names, but the first row has {cells} cells",
+                "the option lists {} names, but the first row has {cells} cells",
                 columns.len()
             );
             Err(CsvError::option("columns", &columns.join(","), reason))

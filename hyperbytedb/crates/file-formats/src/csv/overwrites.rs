@@ -63,9 +63,9 @@ impl fmt::Display for Conflicts {
             " the time and tags of an earlier row but different values: line {line} replaces line {earlier}. "
         )?;
         f.write_str(match self.cause {
-            ConflictCause::ForgottenTags => "If a column tells them apart, name it with --tags",
+            ConflictCause::ForgottenTags => "If a column distinguishes these rows, name it with --tags",
             ConflictCause::NoTimeOfDay => {
-                "All times are at midnight: if another column has the time of day, add it to --time, and if one names the series, to --tags"
+                "All times are at midnight: if another column has the time of day, add it to --time, and if one identifies the series, add it to --tags"
             }
             ConflictCause::ClockChange => {
                 "This looks like the hour that is repeated when clocks are set back: name the zone of the times with --timezone"

@@ -119,7 +119,7 @@ impl Plan {
             .filter(|_| self.options.decimal.is_none());
         fields.find_map(|field| {
             let (cell, meaning) = field.inferred_separator(self.notation.mark)?;
-            Some(format!("column {:?}: the separator in {cell} is read as marking {meaning}; --decimal changes that", field.name))
+            Some(format!("column {:?}: the separator in {cell} is assumed to mark {meaning}; use --decimal to override", field.name))
         })
     }
 

@@ -248,7 +248,7 @@ impl<'a> RowBuffer<'a> {
         (!is_empty).then_some(text)
     }
 
-    /// Returns true if an option says that this text stands for no value.
+    /// Returns true if an option says that this text marks a missing value.
     pub(super) fn is_missing(&self, text: &str) -> bool {
         let mut markers = self.options.missing.iter();
         markers.any(|marker| without_zero_fraction(marker) == without_zero_fraction(text.trim()))

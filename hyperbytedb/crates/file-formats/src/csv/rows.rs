@@ -307,7 +307,7 @@ impl<'a> RowReader<'a> {
             && resembles_time(self.row.time())
             && !std::mem::replace(&mut self.state.has_short_rows, true)
         {
-            self.notes.add(format!("line {line} has fewer cells than the header; in such rows the last columns are taken as empty"));
+            self.notes.add(format!("line {line} has fewer cells than the header; missing trailing columns are treated as empty"));
         }
         self.add_column_notes();
         Ok(RowKind::Data)

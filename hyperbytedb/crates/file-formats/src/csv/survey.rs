@@ -18,7 +18,7 @@ pub(super) struct Survey {
     pub(super) zone: Zone,
     pub(super) fields: Fields,
     pub(super) knows_tags: bool,
-    /// True if rows of units are skipped. In a file without numbers they cannot be told from rows that lack a time.
+    /// True if rows of units are skipped. In a file without numbers they look like rows that lack a time.
     pub(super) skips_units: bool,
     pub(super) notes: Notes,
 }
@@ -120,7 +120,7 @@ impl<'a> FieldSurvey<'a> {
                 .any(|marker| marker == cell.text.trim())
             {
                 let reason = format!(
-                    "the comma separates two texts, but the file has this number; write it as '{}'",
+                    "the comma splits this into two markers, but the file contains it as one number; write it as '{}'",
                     cell.text.trim().replace(',', "\\,")
                 );
                 return Err(CsvError::option("missing", cell.text.trim(), reason));

@@ -198,7 +198,7 @@ impl Table {
     }
 }
 
-/// Gives each column a name of its own, and returns the names. A stored column keeps its name before a skipped one does.
+/// Gives each column a unique name, and returns the names. A stored column keeps its name before a skipped one does.
 fn rename(columns: &mut [Column]) -> Vec<String> {
     for (index, column) in columns.iter_mut().enumerate() {
         if column.name.is_empty() && column.role == Role::Field {

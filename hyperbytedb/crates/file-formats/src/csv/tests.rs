@@ -16,7 +16,7 @@ const NOON: i64 = 1_769_860_800 * SECOND;
 const SECOND: i64 = 1_000_000_000;
 const HOUR: i64 = 3600 * SECOND;
 
-/// The outcome of a file that was not refused.
+/// The outcome of a file that was not rejected.
 #[derive(Debug)]
 struct Import {
     lines: String,
@@ -71,7 +71,7 @@ fn lines(text: &str, options: &CsvOptions) -> String {
     import.lines
 }
 
-/// Asserts that a file is refused with a message that contains `advice`, and returns the message.
+/// Asserts that a file is rejected with a message that contains `advice`, and returns the message.
 #[track_caller]
 fn assert_refused(text: &str, options: &CsvOptions, advice: &str) -> String {
     let message = match import_bytes(text.as_bytes(), None, options) {

@@ -213,7 +213,7 @@ fn parse_literal(text: &str) -> Option<FieldValue<'_>> {
         .map(FieldValue::String)
 }
 
-/// Removes the escapes from a string literal of line protocol; `None` if the text is none or has none.
+/// Removes the escapes from a string literal of line protocol; `None` if it is not a literal or has no escapes.
 pub(super) fn unescape_literal(text: &str) -> Option<String> {
     let content = text.strip_prefix('"')?.strip_suffix('"')?;
     let parts = content.split("\\\\").map(|part| part.replace("\\\"", "\""));

@@ -39,9 +39,9 @@ pub(crate) struct Archive {
 pub(crate) enum Head {
     Empty,
     Tsm(Stamp),
-    /// With tombstones for a TSM file that it does not have, which only `-since` brings about.
+    /// Tombstones for a TSM file that is not in the archive, which only `-since` causes.
     Tombstones,
-    /// Unpacking will tell why.
+    /// Unpacking will report the reason.
     Unreadable,
 }
 
@@ -138,7 +138,7 @@ impl Archive {
     /// Unpacks the files of the shard `DATABASE/POLICY/ID`.
     ///
     /// The names of series have no checksum but that of gzip, so nothing of a compressed archive is used unless all of it
-    /// is intact. Of a plain one the files before the damage are.
+    /// is intact. From an uncompressed archive, the files before the corruption are used.
     pub(super) fn unpack(&self, shard: &Path, scratch: &Path) -> Result<Unpacked, Error> {
         let path = self.path.clone();
         let stream = Stream::open(&path).map_err(|error| match error.kind() {
@@ -160,7 +160,7 @@ impl Archive {
                 return Ok(unpacked);
             }
             Ok(()) => format!(
-                "it has {} bytes, and the manifest says {}",
+                "its size is {} bytes, but the manifest lists {}",
                 stream.position, self.bytes
             ),
             Err(Failure::Tar(error))
@@ -171,7 +171,9 @@ impl Archive {
                 return Ok(unpacked);
             }
             Err(Failure::Tar(error)) => error.to_string().escape_debug().to_string(),
-            Err(Failure::OtherShard(other)) => format!("it holds {other:?} instead of {shard:?}"),
+            Err(Failure::OtherShard(other)) => {
+                format!("it contains {other:?} instead of {shard:?}")
+            }
             Err(Failure::Scratch(source)) => {
                 return Err(Error::Unpack {
                     archive: path,
@@ -287,7 +289,7 @@ impl Stream {
     }
 
     /// Reads what follows the first block of zeros. The tar library stops there, before gzip has compared its checksum
-    /// and length, and it also takes a file that is cut off between two members for whole.
+    /// and length, and it also accepts a file that is truncated between two members.
     fn read_tar_end(&mut self) -> io::Result<()> {
         let start = self.position;
         for byte in BufReader::new(&mut *self).bytes() {

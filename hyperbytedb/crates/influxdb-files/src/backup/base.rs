@@ -6,7 +6,7 @@
 //!
 //! The other shards of the backup decide. `-since` leaves out the oldest files, and `-start` and `-end` the shards at
 //! either end of time. A backup counts as full only if none of its gaps could have come about that way. Otherwise all of
-//! them are reported, because taking a part for the whole would delete points at the destination.
+//! them are reported, because treating a partial shard as complete would delete points at the destination.
 
 use std::collections::{HashMap, HashSet};
 

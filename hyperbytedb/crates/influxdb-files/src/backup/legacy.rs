@@ -14,7 +14,7 @@ use crate::{Error, Reason, Unread, Why};
 
 const MAGIC: u64 = 0x5959_0101;
 
-const NO_CHECKSUM: &str = "a backup made without -portable has no checksum over the names of series and fields, so damage to them may go unnoticed";
+const NO_CHECKSUM: &str = "a backup made without -portable has no checksum over the names of series and fields, so corruption in them may go unnoticed";
 
 /// The names of the copies of `meta.db`. The newest one comes last.
 pub(super) fn meta_files(names: &[String]) -> Vec<&String> {

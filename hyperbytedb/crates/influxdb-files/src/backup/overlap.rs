@@ -16,7 +16,7 @@ pub(super) struct Overlap {
     pub absent: u64,
 }
 
-/// `None` if a file cannot be opened. Damage inside of files is reported when the shard is read.
+/// `None` if a file cannot be opened. Corruption within files is reported when the shard is read.
 pub(super) fn measure(input: &Member, outputs: &[&Member]) -> Option<Overlap> {
     let (mut old_files, mut new_files) = (open(&[input])?, open(outputs)?);
     let mut overlap = Overlap::default();

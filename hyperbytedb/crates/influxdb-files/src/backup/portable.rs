@@ -127,7 +127,7 @@ fn read_meta(directory: &Path, file: &MetaFile) -> Result<MetaDb, Error> {
         .data;
     if ![data.len(), bytes.len()].contains(&file.size) {
         let reason = format!(
-            "it has {} bytes, and the manifest says {}",
+            "its size is {} bytes, but the manifest lists {}",
             data.len(),
             file.size
         );

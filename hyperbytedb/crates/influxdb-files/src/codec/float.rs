@@ -1,5 +1,5 @@
 //! Floats: the bits in which each differs from the one before it, as in Facebook's Gorilla (Pelkonen et al., 2015).
-//! A NaN ends them, so that none can be among them.
+//! A NaN marks the end, so NaN cannot be stored as a value.
 
 use super::{only_encoding, take_word};
 use crate::Reason;

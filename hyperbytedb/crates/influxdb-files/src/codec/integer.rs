@@ -36,7 +36,7 @@ pub(crate) fn decode(bytes: &[u8], count: usize, values: &mut Vec<i64>) -> Resul
         REPEATED => {
             let first = zigzag(take_word(&mut rest)?);
             let difference = zigzag(take_varint(&mut rest)?);
-            // How often the difference comes: the first value is not among them.
+            // The number of repetitions of the delta, which excludes the first value.
             if take_varint(&mut rest)?.checked_add(1) != Some(count as u64) {
                 return Err(Reason::Count);
             }

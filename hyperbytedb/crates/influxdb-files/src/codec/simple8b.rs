@@ -51,7 +51,7 @@ pub(super) fn unpack(packed: &[u8], numbers: &mut [i64]) -> Result<(), Reason> {
     }
 }
 
-/// Spreads `COUNT` numbers of `BITS` bits. Both are constant, so that the compiler unrolls the loop.
+/// Unpacks `COUNT` numbers of `BITS` bits. Both are constant, so that the compiler unrolls the loop.
 #[inline(always)]
 fn spread<const COUNT: usize, const BITS: usize>(word: u64, numbers: &mut [i64]) {
     if let Some(numbers) = numbers.first_chunk_mut::<COUNT>() {

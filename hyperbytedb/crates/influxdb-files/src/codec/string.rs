@@ -6,7 +6,7 @@ use super::{only_encoding, take_varint};
 use crate::text::text;
 use crate::{Reason, Strings};
 
-/// The most bytes that the strings of a block can have: half of the reach of offsets, so that two blocks fit together.
+/// The maximum total size of a block's strings: half the range of an offset, so that two blocks fit together.
 pub(crate) const MOST_BYTES: usize = Strings::MOST_BYTES / 2;
 
 /// Decodes `count` strings with the help of a buffer. Returns how many were not UTF-8.
@@ -43,8 +43,8 @@ pub(crate) fn push(values: &mut Strings, value: &[u8]) -> bool {
     matches!(text, Cow::Borrowed(_))
 }
 
-/// Decompresses what Snappy has compressed without frames. The size that it claims is believed only as far as the
-/// format can reach: three bytes stand for 64 at most.
+/// Decompresses raw Snappy. The declared size is trusted only up to the format's maximum ratio: three bytes expand to
+/// at most 64.
 pub(crate) fn decompress<'a>(bytes: &[u8], buffer: &'a mut Vec<u8>) -> Result<&'a [u8], Reason> {
     let length = snap::raw::decompress_len(bytes).map_err(|_| Reason::Compression)?;
     if length > bytes.len().saturating_mul(22) {

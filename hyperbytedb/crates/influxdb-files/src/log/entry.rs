@@ -1,4 +1,4 @@
-//! An entry of the log: its kind, the length of its data, and the data, compressed by Snappy.
+//! A WAL entry: its kind, the length of its data, and the data, compressed by Snappy.
 
 use super::{Deleted, LogReader, Value};
 use crate::codec::string::decompress;
@@ -14,7 +14,7 @@ pub(super) fn is_write(bytes: &[u8]) -> bool {
 }
 
 impl LogReader {
-    /// Reads the entry that `bytes` start with and returns its length. Of an entry with an error nothing stays.
+    /// Reads the entry that `bytes` start with and returns its length. An invalid entry is discarded.
     pub(super) fn entry(&mut self, bytes: &[u8]) -> Result<usize, Reason> {
         let (head, rest) = bytes.split_first_chunk::<5>().ok_or(Reason::Short)?;
         let [kind, length @ ..] = *head;
@@ -33,7 +33,7 @@ impl LogReader {
         result.map(|()| head.len() + length)
     }
 
-    /// For each key its type, its length, itself, the number of values, and those, each behind its time.
+    /// Layout for each key: type, key length, key, value count, then pairs of timestamp and value.
     fn write(&mut self, mut data: &[u8]) -> Result<(), Reason> {
         let before = self.values.len();
         while !data.is_empty() {
@@ -81,7 +81,7 @@ impl LogReader {
         Ok(())
     }
 
-    /// Keys by lines, deleted at all times.
+    /// One key per line, each deleted for all time.
     fn delete_keys(&mut self, data: &[u8]) -> Result<(), Reason> {
         for key in data.split(|byte| *byte == b'\n') {
             self.delete_key(key, i64::MIN, i64::MAX)?;
@@ -89,7 +89,7 @@ impl LogReader {
         Ok(())
     }
 
-    /// The first and the last time, and for each key its length and itself.
+    /// Layout: the first and last timestamp, then the length and bytes of each key.
     fn delete_range(&mut self, mut data: &[u8]) -> Result<(), Reason> {
         let min = i64::from_be_bytes(*take(&mut data)?);
         let max = i64::from_be_bytes(*take(&mut data)?);
@@ -119,7 +119,7 @@ impl LogReader {
         Ok(())
     }
 
-    /// The number of a key with values of one type.
+    /// The ID of a key with values of one type.
     fn number(&mut self, key: &[u8], field_type: FieldType) -> Result<u32, Reason> {
         self.key.clear();
         self.key.extend_from_slice(key);

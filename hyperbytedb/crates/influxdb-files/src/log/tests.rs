@@ -3,7 +3,7 @@ use crate::encode::{log_delete, log_entry, log_write};
 
 const LOAD: &str = "cpu,host=a#!~#load";
 
-/// The values of all keys, and how many parts were damaged.
+/// The values of all keys, and the number of corrupt entries.
 fn read(segments: &[Vec<u8>]) -> (Vec<(String, Points)>, usize) {
     let mut reader = LogReader::default();
     let mut damages = Vec::new();

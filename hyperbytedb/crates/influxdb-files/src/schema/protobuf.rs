@@ -1,5 +1,5 @@
 //! The messages of InfluxDB's `services/meta/internal/meta.proto`. Fields that are not used are declared as
-//! well, since a field that nobody knows is the only sign of some kinds of damage.
+//! well, since an unknown field is the only sign of some kinds of corruption.
 
 use prost::Message;
 

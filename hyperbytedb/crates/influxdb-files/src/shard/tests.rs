@@ -208,12 +208,12 @@ fn a_file_that_vanishes_is_an_error() {
     assert!(matches!(error, Error::Changing { .. }), "{error}");
 }
 
-/// Writes and deletes as they come to a shard, in their order.
+/// The writes and deletes of one TSM file or WAL segment.
 #[derive(Debug, Clone)]
 struct Part {
     /// Values by field, at some of the times below 40.
     fields: [Vec<i64>; 3],
-    /// Later deletes from the part.
+    /// Later deletes from the file.
     deleted: Vec<(usize, Range<i64>)>,
     /// How many values a block has.
     block: usize,
@@ -235,7 +235,7 @@ fn part() -> impl Strategy<Value = Part> {
 
 type Model = BTreeMap<(usize, i64), i64>;
 
-/// The remainder of a part. Its values tell in which part they were written.
+/// The values of a file that are not deleted. Each value encodes the file that it was written to.
 fn model(part: &Part, number: usize) -> Model {
     let mut model = Model::new();
     for (field, times) in part.fields.iter().enumerate() {

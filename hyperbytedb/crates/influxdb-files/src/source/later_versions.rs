@@ -1,4 +1,4 @@
-//! Recognizes the directories and backups of InfluxDB 2 and 3, to refuse them by name.
+//! Recognizes the directories and backups of InfluxDB 2 and 3, to reject them with a specific error.
 
 use std::path::Path;
 

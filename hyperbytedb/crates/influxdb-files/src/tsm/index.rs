@@ -6,7 +6,7 @@ use super::{MAGIC, TsmFile};
 use crate::read_ahead::ReadAhead;
 use crate::{Damage, FieldType, Reason};
 
-/// How many entries of one key are held at a time.
+/// The maximum number of entries of one key that are in memory at a time.
 const ENTRIES: u16 = 256;
 
 /// Where a block is, and what its first and last times are.
@@ -35,7 +35,7 @@ impl Entry {
     }
 }
 
-/// A walk along the index.
+/// A cursor over the index.
 #[derive(Debug)]
 pub(crate) struct Index {
     window: ReadAhead,
@@ -146,7 +146,7 @@ impl Index {
 /// The blocks of one key in one file, in the order of time.
 #[derive(Debug)]
 pub(crate) struct Blocks {
-    /// The number of the file.
+    /// The index of the file.
     pub file: usize,
     entries: Vec<Entry>,
     next: usize,
@@ -158,7 +158,7 @@ impl Blocks {
         self.entries.get(self.next)
     }
 
-    /// Moves behind the next block.
+    /// Skips the next block.
     pub fn skip(&mut self, file: &TsmFile) -> Result<(), Damage> {
         self.next += 1;
         let (start, count) = self.others;

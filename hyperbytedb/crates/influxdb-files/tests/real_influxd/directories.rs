@@ -1,4 +1,4 @@
-//! What the directories of a server say besides their points.
+//! Metadata in the directories of a server: fingerprints, warnings and precreated shards.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use crate::server::{Server, wait_until};
 use crate::{MONDAY, SECOND, answered, compare, open_path, read};
 
 fn fingerprint(path: &Path) -> String {
-    let history = open_path(path).expect("a history");
+    let history = open_path(path).expect("a dataset");
     history.shards[0].read().expect("a shard").fingerprint()
 }
 
@@ -30,7 +30,7 @@ fn backup_matches_its_directory_until_the_server_changes() {
     assert_ne!(fingerprint(&backup), fingerprint(server.directory()));
 
     server.query("CREATE DATABASE later");
-    let [old, new] = [&backup, server.directory()].map(|path| open_path(path).expect("a history"));
+    let [old, new] = [&backup, server.directory()].map(|path| open_path(path).expect("a dataset"));
     assert!(old.shards[0].bytes > 1_100_000);
     assert!(old.taken_at >= Some(before) && new.taken_at.is_none());
     assert!(old.schema.index < new.schema.index);
@@ -39,7 +39,7 @@ fn backup_matches_its_directory_until_the_server_changes() {
     server.kill();
     assert!(
         open_path(server.directory())
-            .expect("a history")
+            .expect("a dataset")
             .warnings
             .is_empty()
     );
@@ -64,7 +64,7 @@ fn precreated_shard_reads_as_empty() {
         server.directory(),
         &server.backup("portable", &["-portable"]),
     ] {
-        let history = open_path(path).expect("a history");
+        let history = open_path(path).expect("a dataset");
         let has_files: Vec<bool> = history.shards.iter().map(|shard| shard.has_files).collect();
         assert!(has_files == [true, false] && history.is_complete("plant", "autogen"));
         compare(&read(path).0, &expected);

@@ -52,7 +52,7 @@ fn increments_with_their_base_equal_the_server() {
             server.backup("portable", &["-portable", "-since", &since]),
             server.backup("legacy", &["-database", "plant", "-since", &since]),
         ] {
-            let history = open_path(&backup).expect("a history");
+            let history = open_path(&backup).expect("a dataset");
             let (content, damages) = read_history(&history).expect("readable shards");
             assert!(history.is_complete("plant", "autogen"));
             if damages.is_empty() {
@@ -83,7 +83,7 @@ fn backup_of_a_part_is_not_taken_for_the_whole() {
     server.query("CREATE DATABASE plant");
     let point = |week| format!("m v=1 {}\n", MONDAY + week * WEEK + 1);
     server.write("plant", "autogen", (0..3).map(point).collect::<String>());
-    let full = open_path(&server.backup("full", &["-portable"])).expect("a history");
+    let full = open_path(&server.backup("full", &["-portable"])).expect("a dataset");
     assert!(full.is_complete("plant", "autogen") && full.warnings.is_empty());
 
     let since = last_modified(&server.directory().join("data/plant/autogen"));
@@ -105,7 +105,7 @@ fn backup_of_a_part_is_not_taken_for_the_whole() {
         ),
     ] {
         let backup = server.backup(name, &[&["-portable"], &arguments[..]].concat());
-        let history = open_path(&backup).expect("a history");
+        let history = open_path(&backup).expect("a dataset");
         assert!(!history.is_complete("plant", "autogen"), "{name}");
         assert!(
             matches!(read_history(&history), Err(Error::ShardMissing { .. })),

@@ -1,5 +1,5 @@
-//! Writes to a real InfluxDB and reads its backups and its directories: each value must be what the server itself has
-//! answered, and there must be no other. `scripts/setup tests` installs the server.
+//! Writes to a real InfluxDB, then reads its backups and directories: the values must be exactly those that the server
+//! returns. `scripts/setup tests` installs the server.
 
 mod bit_flips;
 mod directories;
@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use server::Server;
 
-/// Values as text that tells their type, by time; by the database, the policy, the series and the field.
+/// Typed values as text, keyed by database, policy, series and field, then by time.
 type Content = BTreeMap<[String; 4], BTreeMap<i64, String>>;
 
 const SECOND: i64 = 1_000_000_000;
@@ -38,7 +38,7 @@ fn every_value_of_a_real_influxdb_is_read() {
     server.write("plant", "two%20words", dense(0..200, 3_600, 7));
     let latin = b"m,t=20\xb0C s=\"\xfc\" 1\nm s=\"\xb0\" 2\n";
     server.write("latin", "autogen", latin);
-    // A backup writes the log to TSM files, so that what follows comes to a second generation of them.
+    // A backup flushes the WAL to TSM files, so later writes go to a second generation.
     server.backup("portable", &["-portable"]);
 
     server.write("plant", "autogen", dense(1_200..3_500, 10, 1));
@@ -51,7 +51,7 @@ fn every_value_of_a_real_influxdb_is_read() {
     let legacy = server.backup("legacy", &["-database", "latin"]);
     compare(&read(&legacy).0, &expected);
 
-    // This stays in the log.
+    // This stays in the WAL.
     server.write("plant", "autogen", dense(3_000..4_000, 10, 3));
     delete(&server, 3_100);
     server.write("plant", "autogen", dense(3_190..3_210, 10, 4));
@@ -131,7 +131,7 @@ fn compare(read: &Content, expected: &Content) {
     }
 }
 
-/// All that the server answers.
+/// Queries all points from the server.
 fn answered(server: &Server) -> Content {
     let mut content = Content::new();
     for [database, policy, condition] in server.shards() {
@@ -182,7 +182,7 @@ fn read_history(history: &History) -> Result<(Content, Vec<Damage>), Error> {
 
 /// All that is read from intact files, and how many names and strings were not UTF-8.
 fn read(path: &Path) -> (Content, usize) {
-    let history = open_path(path).expect("a history");
+    let history = open_path(path).expect("a dataset");
     assert_eq!(history.unread, []);
     let (content, damages) = read_history(&history).expect("readable shards");
     let replaced = damages.iter().map(|damage| match damage.reason {

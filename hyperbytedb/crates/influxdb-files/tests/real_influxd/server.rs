@@ -50,7 +50,11 @@ impl Server {
         let deadline = Instant::now() + Duration::from_secs(30);
         while TcpStream::connect(&own.http).is_err() {
             let log = || fs::read_to_string(own.directory.path().join("log"));
-            assert!(Instant::now() < deadline, "InfluxDB is silent: {:?}", log());
+            assert!(
+                Instant::now() < deadline,
+                "InfluxDB did not start: {:?}",
+                log()
+            );
             std::thread::sleep(Duration::from_millis(10));
         }
         own
@@ -61,7 +65,7 @@ impl Server {
         self.directory.path()
     }
 
-    /// Ends the process without notice, so that its log is not written to TSM files.
+    /// Kills the process, so that its WAL is not flushed to TSM files.
     pub fn kill(&mut self) {
         let _ended = self.process.kill();
         let _reaped = self.process.wait();

@@ -15,7 +15,7 @@ impl Parser<'_> {
         Ok(Statement::RenameDatabase { from, to })
     }
 
-    /// `name [ON database] change [ON database]`: the database stands where `ALTER RETENTION POLICY` has it, or where
+    /// `name [ON database] change [ON database]`: the database is given where `ALTER RETENTION POLICY` has it, or where
     /// `SHOW` has it.
     pub(super) fn parse_alter_measurement(&mut self) -> Result<Statement> {
         let name = self.parse_ident()?;

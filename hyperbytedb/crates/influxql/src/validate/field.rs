@@ -4,7 +4,7 @@ use super::{Checker, Result, ValidateError, argument, is_math_function, statemen
 use crate::ast::Expr;
 use crate::depth::deeper;
 
-/// The position of an expression within its item.
+/// The context of an expression within its select list item.
 #[derive(Clone, Copy)]
 pub(super) struct Place {
     /// True if wildcards are expanded here, which is not the case inside operators.

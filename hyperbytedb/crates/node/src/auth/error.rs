@@ -19,12 +19,12 @@ pub enum AuthError {
     #[error("user not found")]
     UserNotFound,
     /// Normally the first client may create the admin, but not while another one may exist elsewhere.
-    #[error("it is not known yet whether there is an admin: {0}; try again")]
+    #[error("cannot determine yet whether an admin user exists: {0}; try again")]
     NoAdminYet(String),
     /// Too many password checks are pending.
-    #[error("too many logins at one time; try again")]
+    #[error("too many concurrent logins; try again")]
     Busy,
     /// The route is for admins only.
-    #[error("{name:?} is no admin: {path} is for admins only")]
+    #[error("{name:?} is not an admin: {path} is for admins only")]
     AdminRequired { name: String, path: String },
 }

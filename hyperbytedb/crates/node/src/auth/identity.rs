@@ -12,12 +12,12 @@ pub struct Person {
     pub name: String,
     pub admin: bool,
     pub privileges: BTreeMap<String, Privilege>,
-    /// Tells the user from a later one with the same name.
+    /// Distinguishes the user from a later one with the same name.
     pub created: Version,
 }
 
 impl Person {
-    /// A user that may do nothing, and that is not one of the schema's.
+    /// A user that has no privileges and is not stored in the schema.
     #[must_use]
     pub fn unprivileged(name: &str) -> Self {
         Self {
@@ -52,8 +52,8 @@ pub enum Identity {
 }
 
 impl Identity {
-    /// The same user with the privileges of now. Privileges are kept by the names of databases, so a copy from the head
-    /// of a request may refer to other databases by the time that the request is executed.
+    /// The same user with their current privileges. Privileges are stored by database name, so a copy taken when a
+    /// request arrived may refer to other databases by the time the request is executed.
     #[must_use]
     pub fn refreshed(&self, schema: &Schema) -> Self {
         let Identity::Person(person) = self else {

@@ -1,5 +1,5 @@
 //! Passwords. They are hashed with Argon2id and checked on blocking threads, not on those that serve connections.
-//! Successful checks are cached. Hashes that come from InfluxDB are of bcrypt.
+//! Successful checks are cached. Hashes imported from InfluxDB use bcrypt.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -31,10 +31,10 @@ pub fn hash(password: &str) -> Result<String, String> {
         .map_err(|error| error.to_string())
 }
 
-/// The highest cost of a bcrypt hash: it takes some seconds, and InfluxDB's are of 10.
+/// The highest accepted bcrypt cost, at which a check takes a few seconds. InfluxDB uses 10.
 const COST_MAX: u32 = 15;
 
-/// Returns true if `hash` is of InfluxDB.
+/// Returns true if `hash` is a bcrypt hash, which is what InfluxDB stores.
 #[must_use]
 pub fn is_bcrypt(hash: &str) -> bool {
     hash.starts_with("$2")
@@ -92,7 +92,7 @@ pub struct Passwords {
 struct Remembered {
     hash: String,
     mac: Blake2sMac256,
-    /// Someone replaces the hash by a stronger one.
+    /// A caller has already started to replace the hash with a stronger one.
     is_replaced: bool,
 }
 
@@ -146,11 +146,11 @@ impl Passwords {
         Ok(right)
     }
 
-    /// Returns true to the first of all who would replace the hash that a successful check has used. A new hash costs as
-    /// much as a check, and may be refused.
+    /// Returns true for the first caller that wants to rehash the password after a successful check. Rehashing costs
+    /// as much as a check, and the new hash may be rejected.
     ///
-    /// Only bcrypt hashes are replaced, and only if the check has proved all of `password`. A hash of a mistyped one would
-    /// lock the user out.
+    /// Only bcrypt hashes are replaced, and only if the check verified all of `password`. Hashing a mistyped password
+    /// would lock the user out.
     #[must_use]
     pub fn begins_replacement(&self, user: &str, password: &str, hash: &str) -> bool {
         if !is_bcrypt(hash) || !is_unambiguous_in_bcrypt(password) {

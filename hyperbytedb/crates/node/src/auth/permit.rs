@@ -36,7 +36,7 @@ impl Permit {
     /// Authorizes a statement against the current schema. `database` is the default for names without one.
     ///
     /// # Errors
-    /// When the user lacks a privilege by now.
+    /// When the user no longer has a required privilege.
     pub fn issue(
         identity: &Identity,
         statement: &Statement,

@@ -27,7 +27,7 @@ pub struct Rehashed {
 /// Stores a new hash. May block.
 type Store = Arc<dyn Fn(Rehashed) + Send + Sync>;
 
-/// The users of a node.
+/// Authenticates the users of a node.
 pub struct Users {
     engine: Arc<Engine>,
     store: Store,
@@ -38,7 +38,7 @@ pub struct Users {
 }
 
 impl Users {
-    /// `store` gets a new hash for each user of InfluxDB who logs in for the first time.
+    /// `store` receives a new hash when a user imported from InfluxDB logs in for the first time.
     #[must_use]
     pub fn new(
         engine: Arc<Engine>,
@@ -77,7 +77,7 @@ impl Users {
         let has_admin = self.engine.with_schema(|schema| schema.has_admin());
         if !has_admin {
             if self.expects_admin.load(Ordering::Relaxed) {
-                let reason = "the first one is being made".to_string();
+                let reason = "the first admin is being created".to_string();
                 return Err(AuthError::NoAdminYet(reason));
             }
             return Ok(Identity::Nobody);

@@ -16,10 +16,10 @@ use super::later::WITHOUT_EFFECT;
 use super::limits;
 use proto::config::Surroundings;
 
-/// Entries of the statement summary, each of some KiB at most.
+/// The maximum number of statement summary entries, each of which takes at most a few KiB.
 const SUMMARY_ENTRIES_MAX: usize = 100_000;
 
-/// Keeps what was given under known keys with fitting types and reports the rest.
+/// Returns the settings that have a known key and the right type, and reports the others as errors.
 pub fn known_keys(given: &Figment, mistakes: &mut Vec<String>) -> Dict {
     let read = |figment: &Figment, mistakes: &mut Vec<String>| match figment.extract::<Dict>() {
         Ok(dict) => dict,
@@ -50,7 +50,7 @@ fn fitting(known: &Dict, given: Dict, prefix: &str, mistakes: &mut Vec<String>) 
                 let inner = fitting(known, given, &format!("{path}."), mistakes);
                 kept.insert(key, Value::Dict(tag, inner));
             }
-            // The environment knows no quotes: a number there may be meant as text.
+            // Environment variables are not quoted, so a number may be meant as a string.
             (Value::String(tag, _), Value::Num(_, number)) => {
                 let text = number
                     .to_i128()
@@ -78,7 +78,7 @@ fn fitting(known: &Dict, given: Dict, prefix: &str, mistakes: &mut Vec<String>) 
     kept
 }
 
-/// A note for each given key that this version takes and does nothing with.
+/// A warning for each configured key that this version accepts but ignores.
 pub fn without_effect(given: &Dict) -> Vec<String> {
     fn paths(given: &Dict, prefix: &str, found: &mut Vec<String>) {
         for (key, value) in given {
@@ -140,7 +140,7 @@ fn nearest<'a>(known: &'a Dict, key: &str) -> Option<&'a str> {
         .map(|(_, name)| name)
 }
 
-/// A length of time above zero, in InfluxQL's notation.
+/// Parses a positive duration in InfluxQL notation.
 pub fn duration(text: &str) -> Option<Duration> {
     let nanoseconds = influxql::parse_duration(text).ok()?;
     let nanoseconds = u64::try_from(nanoseconds).ok().filter(|n| *n > 0)?;
@@ -149,7 +149,7 @@ pub fn duration(text: &str) -> Option<Duration> {
 
 fn cluster(config: &Config, check: &mut impl FnMut(bool, String)) {
     let node_id = config.cluster.node_id;
-    // Part of the versions of a node alone, too.
+    // Versions contain the node ID on a standalone node, too.
     check(
         config.cluster.enabled || (1..1024).contains(&node_id),
         "cluster.node_id: must be 1 to 1023".into(),
@@ -313,7 +313,7 @@ fn s3(keys: &S3, check: &mut impl FnMut(bool, String)) {
     }
 }
 
-/// Where things lie, and what the log promises.
+/// Checks the settings for storage, the WAL, compaction and retention.
 fn storage(config: &Config, check: &mut impl FnMut(bool, String)) {
     let storage = &config.storage;
     check(
@@ -415,7 +415,7 @@ fn query(config: &Config, check: &mut impl FnMut(bool, String)) {
     );
 }
 
-/// Reports values that make no sense, or that this version cannot do.
+/// Reports values that are invalid or that this version does not support.
 pub fn values(config: &Config, mistakes: &mut Vec<String>) {
     let mut check = |good: bool, message: String| {
         if !good {

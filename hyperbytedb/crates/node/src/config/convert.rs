@@ -1,4 +1,4 @@
-//! A configuration file of InfluxDB 1.x as one of ours.
+//! Converts an InfluxDB 1.x configuration file to a HyperbyteDB one.
 
 mod rules;
 
@@ -16,39 +16,39 @@ use self::rules::RULES;
 use self::rules::Rule::{self, Idle, Is, Unless};
 use super::Config;
 
-/// Services that nothing here stands for: they matter when they are switched on.
+/// InfluxDB services that have no equivalent. They are reported only if they are enabled.
 const SERVICES: &[&str] = &["graphite", "collectd", "opentsdb"];
 
-/// MiB at which memory is written into files, unless there is less.
+/// A cache limit below this many MiB also sets the flush threshold.
 const FLUSHED: i64 = 128;
-/// The limit of bodies for a configuration that has none.
+/// The body size limit that replaces InfluxDB's "no limit".
 const ANY_BODY_BYTES: i64 = 256 << 20;
 
 /// A converted configuration.
 #[derive(Debug, Default)]
 pub struct Converted {
-    /// Ours.
+    /// The resulting HyperbyteDB settings.
     pub ours: Table,
     /// Keys that are set here because InfluxDB's default for them differs from ours.
     pub added: Vec<String>,
     /// Keys that have no effect here, with the reason.
     pub idle: Vec<String>,
-    /// Keys that somebody relies on and that nothing here stands for.
+    /// Keys that affect InfluxDB's behaviour and have no equivalent here.
     pub unmatched: Vec<String>,
 }
 
 impl Converted {
-    /// Our file.
+    /// The text of the converted configuration file.
     #[must_use]
     pub fn toml(&self) -> String {
         toml::to_string(&self.ours).unwrap_or_default()
     }
 }
 
-/// Makes a configuration of the text of an `influxdb.conf`.
+/// Converts the text of an `influxdb.conf`.
 ///
 /// # Errors
-/// When it is no TOML.
+/// When the text is not valid TOML.
 pub fn convert(text: &str) -> Result<Converted, String> {
     let table = text.parse().map_err(|error| mistake_in(text, &error))?;
     let mut converted = convert_layers(&[&table]);
@@ -56,7 +56,7 @@ pub fn convert(text: &str) -> Result<Converted, String> {
     Ok(converted)
 }
 
-/// InfluxDB listens on all addresses where its file names none.
+/// InfluxDB listens on all addresses unless its file names one.
 fn listen_as_influxdb(converted: &mut Converted) {
     let listens = |section: &str| {
         let keys = converted.ours.get(section).and_then(Value::as_table);
@@ -91,7 +91,7 @@ fn listen_as_influxdb(converted: &mut Converted) {
     }
 }
 
-/// Section and name of the key that a variable stands for, without its `INFLUXDB_`.
+/// The section and key that an environment variable sets. `variable` excludes the prefix `INFLUXDB_`.
 pub fn key_of_variable(variable: &str) -> Option<(&'static str, &str)> {
     let upper = |text: &str| text.replace(['-', '.'], "_").to_uppercase();
     let in_section = |section: &str| match section {
@@ -157,8 +157,8 @@ pub(super) fn convert_layers(layers: &[&Table]) -> Converted {
     converted
 }
 
-/// All keys with their sections, in small letters, which InfluxDB does not tell from others; of sections that may be
-/// there more than once, the first that is switched on.
+/// All keys with their sections, in lower case because InfluxDB ignores case. Of a repeated section, only the first
+/// enabled one is included.
 fn flat(before: &str, table: &Table) -> Vec<(String, Value)> {
     let mut keys = Vec::new();
     for (name, value) in table {
@@ -172,7 +172,7 @@ fn flat(before: &str, table: &Table) -> Vec<(String, Value)> {
     keys
 }
 
-/// The sections of one name, those that are switched on before others.
+/// The instances of a repeated section, enabled ones first.
 fn sections(value: &Value) -> Vec<&Table> {
     let list = value.as_array().into_iter().flatten();
     let mut sections: Vec<&Table> = list.filter_map(Value::as_table).collect();
@@ -184,7 +184,7 @@ fn is_on(section: &Table) -> bool {
     section.get("enabled").and_then(Value::as_bool) == Some(true)
 }
 
-/// Names the listeners behind the first of each kind: there is one here.
+/// A warning for each enabled listener after the first of its kind, since only one is supported.
 fn further(given: &Table) -> Vec<String> {
     let mut named = Vec::new();
     for (name, value) in given {
@@ -221,7 +221,7 @@ fn told(value: &Value) -> String {
         .map_or_else(|| value.to_string(), str::to_string)
 }
 
-/// Sets a key of ours.
+/// Sets a key, given as `section.name`.
 pub fn put(ours: &mut Table, key: &str, value: impl Into<Value>) {
     let (section, name) = key.rsplit_once('.').unwrap_or(("", key));
     let section = ours
@@ -241,7 +241,7 @@ pub(super) fn parse_bool(text: &str) -> Option<bool> {
     }
 }
 
-/// A value as our key has it: variables are texts.
+/// Converts a value to the type of the target key, since environment variables are always strings.
 fn typed(key: &str, value: &Value) -> Value {
     let (section, name) = key.rsplit_once('.').unwrap_or(("", key));
     let defaults = Table::try_from(Config::default()).unwrap_or_default();
@@ -255,16 +255,16 @@ fn typed(key: &str, value: &Value) -> Value {
     typed.unwrap_or_else(|| value.clone())
 }
 
-/// Sets our key; false when the value is not understood.
+/// Converts a value and sets the target key. Returns false if the value is invalid.
 fn take(ours: &mut Table, key: &str, form: Form, value: &Value) -> bool {
     let value = &match value {
         Value::String(_) if matches!(form, Same | Limit) => typed(key, value),
         _ => value.clone(),
     };
-    // In all units 0 is the same.
+    // Zero needs no unit.
     let is_zero = value.as_integer() == Some(0) || value.as_str() == Some("0");
     let duration = || {
-        // A bare number is one of nanoseconds.
+        // A bare number means nanoseconds.
         let number = value.as_integer().or_else(|| value.as_str()?.parse().ok());
         let nanoseconds = number.or_else(|| influxql::parse_duration(value.as_str()?).ok())?;
         Some(Duration::from_nanos(u64::try_from(nanoseconds).ok()?))
@@ -330,7 +330,7 @@ fn take(ours: &mut Table, key: &str, form: Form, value: &Value) -> bool {
     is_understood
 }
 
-/// Of a number or a text: `50m` and `1GiB` are binary units, `50MB` is a decimal one.
+/// Parses a size from a number or a string. `50m` and `1GiB` use binary units, `50MB` a decimal one.
 fn bytes_of(value: &Value) -> Option<i64> {
     let Some(text) = value.as_str() else {
         return value.as_integer();
@@ -354,7 +354,7 @@ fn bytes_of(value: &Value) -> Option<i64> {
     (0.0..9e15).contains(&bytes).then_some(bytes as i64)
 }
 
-/// `:8086` is every address of the machine.
+/// Parses `host:port`. An empty host, as in `:8086`, means all addresses.
 fn address_of(value: &Value) -> Option<(String, i64)> {
     let (host, port) = value.as_str()?.rsplit_once(':')?;
     let host = match host.trim_matches(['[', ']']) {
@@ -365,8 +365,8 @@ fn address_of(value: &Value) -> Option<(String, i64)> {
     Some((host.to_string(), i64::from(port.parse::<u16>().ok()?)))
 }
 
-/// Memory for all bodies has to hold at least one with what it is after decompression, which may be ten times
-/// as much. InfluxDB has no such bound.
+/// Raises the memory limit for request bodies so that it holds at least one body, both as sent and decompressed (up to
+/// ten times as large). InfluxDB has no such limit.
 fn hold_a_body(ours: &mut Table) {
     let server = ours.get("server").and_then(Value::as_table);
     let body = server.and_then(|server| server.get("max_body_size_bytes")?.as_integer());
@@ -383,7 +383,7 @@ fn hold_a_body(ours: &mut Table) {
     }
 }
 
-/// InfluxDB's file names a certificate that need not be there, and its key may be in the same file.
+/// With TLS off, InfluxDB's file may name a missing certificate. With TLS on, the key may be in the certificate file.
 fn leave_out_certificates(ours: &mut Table) {
     let Some(server) = ours.get_mut("server").and_then(Value::as_table_mut) else {
         return;
@@ -595,7 +595,7 @@ mod tests {
         assert_eq!(converted.ours, wanted.parse::<Table>().unwrap());
     }
 
-    /// Every key that a rule makes is one of ours, and takes what it makes.
+    /// The target key of every rule exists and accepts the converted value.
     #[test]
     fn what_is_made_can_be_used() {
         let mut ours = Table::new();

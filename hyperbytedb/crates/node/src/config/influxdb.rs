@@ -1,4 +1,4 @@
-//! The settings that were written for an InfluxDB container: its configuration file, and above it its variables.
+//! The settings of an InfluxDB container: its configuration file, and the environment variables that override it.
 //!
 //! Most settings without an equivalent only cause a warning. Those that restrict access are different: the node obeys
 //! them or does not start, because a warning would leave it open.
@@ -25,7 +25,7 @@ const USE_AUTH: &str = "to require credentials, set INFLUXDB_HTTP_AUTH_ENABLED=t
 const USE_TLS: &str =
     "set server.tls_enabled, server.tls_cert_path and server.tls_key_path instead";
 
-/// The beginnings of the variables of InfluxDB 2 and 3 that restrict access, each with its replacement.
+/// The prefixes of the InfluxDB 2 and 3 variables that restrict access, each with its replacement.
 const LATER_VARIABLES: [(&str, &str); 6] = [
     ("DOCKER_INFLUXDB_INIT_", USE_AUTH),
     ("INFLUXDB3_ADMIN_TOKEN", USE_AUTH),

@@ -1,4 +1,4 @@
-//! Every key with its default and what it means; `docs/configuration.md` is made of this.
+//! Every key with its default and description. `docs/configuration.md` is generated from this file.
 
 use proto::section;
 use query::read::Executor;
@@ -42,9 +42,10 @@ section! {
         pub bind_address: String = "127.0.0.1".into(),
         /// Port to listen on. 0 picks a free port and logs it.
         pub port: u16 = 8086,
-        /// Origins of web pages that may use the node through a browser, such as `https://grafana.example.com`, besides
-        /// the console and pages in the local network. `*` allows all. With `auth.enabled`, an empty list allows all,
-        /// too. A variable separates entries with commas. See [security.md](security.md#web-pages).
+        /// Origins of web pages that may access the node from a browser, such as `https://grafana.example.com`, in
+        /// addition to the console and pages in the local network. `*` allows all origins, and so does an empty list
+        /// if `auth.enabled` is on. In the environment variable, separate entries with commas. See
+        /// [security.md](security.md#web-pages).
         pub allowed_origins: Vec<String> = Vec::new(),
         /// Maximum size of a request body in bytes, as sent. Larger requests get 413.
         pub max_body_size_bytes: usize = 25_000_000,
@@ -53,28 +54,28 @@ section! {
         pub max_decompressed_body_size_bytes: usize = 0,
         /// Maximum number of points in a write. Larger writes get 413. 0 = limited only by the size of the body.
         pub max_points_per_request: usize = 0,
-        /// Seconds after which a write gets 503. Its outcome is unknown then: the write continues and is stored if
-        /// possible. 0 = no limit.
+        /// Write timeout in seconds. A write that times out gets 503, but continues in the background and may still be
+        /// stored. 0 = no limit.
         pub request_timeout_secs: u64 = 30,
-        /// Maximum run time of a statement in seconds, excluding the time its client takes to read. The engine stops
-        /// statements that take longer. 0 = no limit.
+        /// Maximum run time of a statement in seconds, excluding the time its client takes to read the result.
+        /// Statements that take longer are cancelled. 0 = no limit.
         pub query_timeout_secs: u64 = 0,
         /// Maximum number of query requests that execute concurrently. Others wait. Requests that wait for their
         /// client to read do not count. 0 = twice `chdb.pool_size`.
         pub max_concurrent_queries: usize = 0,
-        /// Maximum number of concurrent writes, and of concurrent other requests. Eight times as many may wait, and
-        /// any more get 503. 0 = 16 per core, at least 256.
+        /// Maximum number of concurrent requests, counted separately for writes and for other requests. Up to eight
+        /// times as many are queued; further requests get 503. 0 = 16 per core, at least 256.
         pub max_concurrent_requests: usize = 0,
         /// Milliseconds that a request may wait in the queue before it gets 503.
         pub request_queue_timeout_ms: u64 = 1000,
         /// Maximum number of open connections, or three quarters of the process's open file limit if that is lower. At
         /// the limit, the longest idle connections are closed and new ones wait.
         pub max_connections: usize = 10_000,
-        /// Maximum size of a request's head in bytes, including the path. Larger heads get 431, as do requests with
-        /// more than 100 headers. Paths longer than 65534 bytes get 414.
+        /// Maximum size of the request line and headers in bytes. Larger requests get 431, as do requests with more
+        /// than 100 headers. Paths longer than 65534 bytes get 414.
         pub max_header_bytes: usize = 128 << 10,
-        /// Seconds that a client may take to send a request's head, from its first byte on, or to complete a TLS
-        /// handshake. After that, it gets 408 and the connection is closed.
+        /// Seconds that a client may take to send the request headers, counted from the first byte, or to complete a
+        /// TLS handshake. After that, it gets 408 and the connection is closed.
         pub header_timeout_secs: u64 = 10,
         /// Seconds that a request body may stall before the request gets 503, or that a client may stop reading its
         /// response. A body slower than 1 KiB/s must arrive within this time in total.
@@ -86,9 +87,9 @@ section! {
         pub body_memory_max_mb: usize = 512,
         /// Seconds that requests may take to finish after SIGTERM. Requests that take longer are logged.
         pub shutdown_grace_secs: u64 = 10,
-        /// Flush memory to files before the process exits. Otherwise, the next start replays the WAL.
+        /// Flush the memtables to data files before the process exits. Otherwise, the next start replays the WAL.
         pub flush_on_shutdown: bool = true,
-        /// Serve HTTPS, and only HTTPS, on the port.
+        /// Serve HTTPS instead of HTTP on `server.port`.
         pub tls_enabled: bool = false,
         /// PEM file with the server certificate, followed by the intermediate certificates.
         pub tls_cert_path: String = String::new(),
@@ -116,12 +117,12 @@ section! {
         pub wal_dir: String = "./data/wal".into(),
         /// Directory of the schema and the file catalog (RocksDB).
         pub meta_dir: String = "./data/meta".into(),
-        /// Maximum MiB of points in memory. At the limit, writes wait and then get 503.
+        /// Maximum MiB of points in memory. At the limit, writes wait for a flush and get 503 if they time out.
         pub cache_max_memory_mb: usize = 512,
-        /// Minimum free space in MiB on the disks of the WAL and the files. Below it, writes get 503, queries
-        /// continue, and `/health` reports it. 0 = no limit.
+        /// Minimum free space in MiB on the disks that hold the WAL and the data files. Below it, writes get 503,
+        /// queries continue, and `/health` reports the low disk space. 0 = no limit.
         pub disk_min_free_mb: u64 = 256,
-        /// The bucket.
+        /// The S3 bucket.
         pub s3: S3 = S3::default(),
     }
 }
@@ -138,11 +139,11 @@ section! {
         pub region: String = String::new(),
         /// URL of an S3-compatible service. Empty = AWS.
         pub endpoint: String = String::new(),
-        /// Where requests name the bucket: `host` (BUCKET.example.com), `path`, or `auto`: `host` for AWS, `path` for
-        /// other services.
+        /// Bucket addressing style: `host` (BUCKET.example.com), `path` or `auto`. `auto` uses `host` for AWS and
+        /// `path` for other services.
         pub addressing: String = "auto".into(),
-        /// Send the optional checksums, which buckets with Object Lock require: `on`, `off`, or `auto`: only to AWS,
-        /// since many other services reject them.
+        /// Whether to send the optional checksums, which buckets with Object Lock require: `on`, `off` or `auto`.
+        /// `auto` sends them only to AWS, since many other services reject them.
         pub checksums: String = "auto".into(),
         /// Server-side encryption: `AES256` or `aws:kms`. Empty = the default of the bucket.
         pub sse: String = String::new(),
@@ -151,16 +152,16 @@ section! {
         /// Access key ID. Empty = credentials from the environment, a profile (including `credential_process`) or the
         /// machine's role.
         pub access_key_id: String = String::new(),
-        /// Secret access key. Set both or neither.
+        /// Secret access key. Must be set together with `storage.s3.access_key_id`.
         pub secret_access_key: String = String::new(),
         /// PEM file with the CA certificates for `storage.s3.endpoint`, in addition to those that the system trusts.
         pub ca_path: String = String::new(),
         /// How long to keep replaced files in the bucket.
         pub delete_after: String = "1h".into(),
-        /// Age of a file's newest point at which the file is uploaded. `7d` keeps a week on the local disk only.
+        /// Upload a file once its newest point is this old. With `7d`, the last week stays on the local disk only.
         pub upload_after: String = "0s".into(),
-        /// Maximum MiB of uploaded files to also keep on the local disk. Above it, the files with the oldest points
-        /// are removed and read from the bucket.
+        /// Maximum MiB of uploaded files to keep on the local disk. Above it, the files with the oldest points are
+        /// evicted, and queries read them from the bucket.
         pub cache_max_mb: u64 = 10_240,
     }
 }
@@ -177,10 +178,10 @@ section! {
 }
 
 section! {
-    /// Merging small files into larger ones.
+    /// Compaction of small data files into larger ones.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Compaction {
-        /// Merge the files of a day, and those of many small days, into fewer files.
+        /// Compact each day's files into fewer files. Days with little data are combined.
         pub enabled: bool = true,
         /// Seconds between checks for files to compact. Each flush also triggers a check.
         pub interval_secs: u64 = 300,
@@ -188,12 +189,12 @@ section! {
         pub min_files_to_compact: usize = 4,
         /// Approximate maximum size of a compacted file in MiB.
         pub target_file_size_mb: u64 = 256,
-        /// Seconds after the last write to a day until all its files are merged into one.
+        /// Seconds after the last write to a day until its final compaction, which combines all its files into one.
         pub rest_secs: u64 = 3600,
         /// Approximate maximum memory for compactions in MiB.
         pub memory_max_mb: usize = 128,
-        /// Maximum number of concurrent compactions, each of a different measurement. 0 = 1, or 2 with 8 or more
-        /// cores.
+        /// Maximum number of concurrent compactions, each of a different measurement. 0 = automatic: 2 on machines
+        /// with 8 or more cores, otherwise 1.
         pub max_threads: usize = 0,
         /// Maximum MiB that compactions read and write per second. 0 = no limit.
         pub max_mb_per_sec: u64 = 0,
@@ -206,7 +207,7 @@ section! {
     pub struct ContinuousQueries {
         /// Run continuous queries.
         pub enabled: bool = true,
-        /// Interval between checks for due queries. InfluxDB checks every second.
+        /// Interval between checks for queries that are due. InfluxDB checks every second.
         pub run_interval: String = "10s".into(),
         /// Maximum number of queries that run concurrently (1 to 64).
         pub max_concurrent: usize = 2,
@@ -221,7 +222,7 @@ section! {
     /// Enforcement of retention policies.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Retention {
-        /// Remove expired points from the disk. Queries never return them in any case.
+        /// Remove expired points from the disk. Queries never return expired points, even if this is off.
         pub enabled: bool = true,
         /// Maximum interval between checks. Files are removed when they expire, and immediately when a policy is
         /// shortened.
@@ -230,7 +231,7 @@ section! {
 }
 
 section! {
-    /// Writing points from memory to files.
+    /// Flushing points from memory to data files.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Flush {
         /// Seconds after which a point in memory is written to a file.
@@ -243,7 +244,8 @@ section! {
         pub max_points_per_batch: usize = 0,
         /// No effect: waiting writes share one WAL append, up to 512 requests or about 16 MiB.
         pub wal_batch_size: usize = 64,
-        /// No effect: under concurrent load, group commit collects writes for up to about 2 ms; a single writer never waits.
+        /// No effect: under concurrent load, group commit collects writes for up to about 2 ms; a single writer never
+        /// waits.
         pub wal_batch_delay_us: u64 = 200,
         /// Milliseconds that a write waits for free memory before it gets 503.
         pub wal_enqueue_timeout_ms: u64 = 5000,
@@ -254,15 +256,15 @@ section! {
     /// Format and limits of points.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Write {
-        /// Accept unsigned integers such as `42u`. InfluxDB 1.x answers `invalid number`.
+        /// Accept unsigned integers such as `42u`. InfluxDB 1.x rejects them with `invalid number`.
         pub unsigned_integers: bool = false,
         /// Maximum length of a string field in bytes. Points with a longer one are rejected. 0 = no limit.
         pub max_string_bytes: usize = 1_048_576,
-        /// Store integers such as `42i` as floats in fields with floats. Otherwise such points are rejected, as in
-        /// InfluxDB.
+        /// Convert integers such as `42i` to floats when they are written to a float field. Otherwise such points are
+        /// rejected, as in InfluxDB.
         pub widen_integers: bool = false,
-        /// Seconds for which writes to the old name of a database or measurement go to the new one. The value at the
-        /// time of the rename counts. The default is 30 days.
+        /// Seconds after a rename during which writes to the old name of a database or measurement are forwarded to
+        /// the new name. Changing this key does not affect earlier renames. The default is 30 days.
         pub rename_forwarding_secs: u64 = 2_592_000,
     }
 }
@@ -273,8 +275,8 @@ section! {
     pub struct Subscriptions {
         /// Deliver points to subscriptions.
         pub enabled: bool = true,
-        /// Maximum MiB of undelivered points for each retention policy, whose destinations share one buffer. The oldest
-        /// are dropped first.
+        /// Maximum MiB of undelivered points per retention policy. All destinations of a policy share one buffer. When
+        /// it is full, the oldest points are dropped.
         pub buffer_max_mb: usize = 64,
         /// How long to buffer points for an unreachable destination.
         pub buffer_max_age: String = "10m".into(),
@@ -317,13 +319,13 @@ section! {
     pub struct Query {
         /// Maximum memory of a query in MiB. Queries that exceed it fail.
         pub memory_max_mb: usize = 1024,
-        /// Size of the cache for parsed file footers in MiB. The least used are evicted first.
+        /// Size of the cache for parsed file footers in MiB. The least used entries are evicted first.
         pub footer_cache_mb: usize = 256,
         /// Size of the cache for numeric columns read from files in MiB. Values are stored compactly.
         pub page_cache_mb: usize = 64,
         /// Maximum number of `GROUP BY time` buckets in a statement. 0 = no limit.
         pub max_select_buckets: usize = 0,
-        /// `auto`, or `direct` or `clickhouse` to force one of the two executors for every scan, for comparisons.
+        /// Executor for scans: `auto`, `direct` or `clickhouse`. Forcing one of the two is useful for comparing them.
         pub executor: String = "auto".into(),
     }
 }
@@ -344,12 +346,11 @@ section! {
     /// The embedded ClickHouse engine.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Chdb {
-        /// Number of connections to the engine, and so the maximum number of queries that it runs concurrently (1 to
-        /// 128).
+        /// Number of ClickHouse connections, which limits how many queries it runs concurrently (1 to 128).
         pub pool_size: usize = 4,
         /// Threads per query. 0 = one per core.
         pub max_threads: usize = 0,
-        /// No effect: the engine spills to `storage.meta_dir`, which is cleaned up at the next start.
+        /// No effect: ClickHouse spills to `storage.meta_dir`, which is cleaned up at the next start.
         pub session_data_path: String = "./chdb_data".into(),
     }
 }
@@ -373,16 +374,16 @@ section! {
     pub struct RateLimit {
         /// Limit the rate of requests.
         pub enabled: bool = false,
-        /// Maximum number of writes per second, and of other requests per second. Must be above 0 when enabled.
+        /// Maximum requests per second, counted separately for writes and other requests. Must be above 0 when enabled.
         pub max_requests_per_second: u64 = 0,
     }
 }
 
 section! {
-    /// A page for browsers to look at the data.
+    /// The web console for browsing data.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Console {
-        /// Serve the page at `/console/`. It shows a user what queries with the same credentials return.
+        /// Serve the console at `/console/`. Users see only the data that their credentials allow them to query.
         pub enabled: bool = true,
     }
 }

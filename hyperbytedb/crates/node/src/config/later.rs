@@ -1,9 +1,8 @@
-//! Keys that existing configuration files may hold and that have
-//! no effect in this version. They are taken, so that such a file can be used as it is,
-//! and reported, so that nobody relies on them; switches that promise protection or
-//! redundancy are refused when they are on.
+//! Keys that existing configuration files may contain but that have no effect in this version. They are accepted, so
+//! that such a file works unchanged, and reported, so that nobody relies on them. Settings that promise protection or
+//! redundancy are rejected if they are enabled.
 
-/// Where keys without effect begin: whole sections end with a dot.
+/// The keys that have no effect. An entry that ends with a dot covers a whole section.
 pub const WITHOUT_EFFECT: &[&str] = &[
     "flush.max_points_per_batch",
     "flush.wal_batch_size",

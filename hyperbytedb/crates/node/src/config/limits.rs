@@ -1,5 +1,4 @@
-//! The keys of `[server]` and `[rate_limit]` as the accepting side and the layers take
-//! them.
+//! Converts the keys of `[server]` and `[rate_limit]` to the settings of the HTTP server and its layers.
 
 use std::time::Duration;
 
@@ -10,20 +9,20 @@ use super::{Config, RateLimit};
 use crate::layers::{AllowedOrigins, OriginPolicy, ReceiveLimits, ShedLimits};
 use crate::server::{Limits, Settings};
 
-/// Requests that run at one time on any machine: one that waits in line costs a third more
-/// than one that waits in the log's batch, and hundreds of clients with a line each are
-/// usual (`docs/benchmarks.md`, small writes).
+/// The default limit of concurrent requests is at least this on any machine. A queued request costs a third more than
+/// one that waits in a group commit, and hundreds of clients that send one line each are common (see small writes in
+/// `docs/benchmarks.md`).
 const RUNNING_MIN: usize = 256;
-/// How many requests wait for each that may run.
+/// The length of the request queue as a multiple of the concurrency limit.
 const WAITING_FACTOR: usize = 8;
-/// How many times its size a body may have after decompression. Line protocol of agents is
-/// compressed to a tenth, about.
+/// The default limit of a decompressed body as a multiple of the body size limit. Line protocol from agents compresses
+/// about tenfold.
 const PLAIN_FACTOR: usize = 10;
-/// One in how many files that may be open is left to the storage engine.
+/// The open file limit divided by this is reserved for the storage engine.
 const FILES_SHARE: usize = 4;
 
 impl Server {
-    /// How connections are taken; `open_files` may be open at one time.
+    /// The settings for accepting connections. `open_files` is the process's open file limit.
     #[must_use]
     pub fn settings(&self, open_files: usize) -> Settings {
         let path = |text: &str| (!text.is_empty()).then(|| text.into());
@@ -57,7 +56,7 @@ impl Server {
         }
     }
 
-    /// Bytes of a body after decompression.
+    /// The maximum size of a body after decompression.
     #[must_use]
     pub fn plain_body_bytes_max(&self) -> usize {
         match self.max_decompressed_body_size_bytes {
@@ -77,7 +76,7 @@ impl Server {
         }
     }
 
-    /// How many requests run and wait.
+    /// The limits on running and queued requests.
     #[must_use]
     pub fn concurrency(&self) -> ShedLimits {
         let running_max = match self.max_concurrent_requests {
@@ -94,7 +93,7 @@ impl Server {
         }
     }
 
-    /// How long a write may take; `None` = for ever.
+    /// How long a write may take; `None` for no limit.
     #[must_use]
     pub fn write_timeout(&self) -> Option<Duration> {
         let seconds = self.request_timeout_secs;
@@ -103,14 +102,14 @@ impl Server {
 }
 
 impl RateLimit {
-    /// Requests a second, if they are limited.
+    /// The maximum number of requests per second, if rate limiting is on.
     #[must_use]
     pub fn per_second(&self) -> Option<u64> {
         self.enabled.then_some(self.max_requests_per_second)
     }
 }
 
-/// Reports values that make no sense.
+/// Reports invalid values.
 pub fn check(config: &Config, check: &mut impl FnMut(bool, String)) {
     let server = &config.server;
     if let Err(error) = AllowedOrigins::parse(&server.allowed_origins) {
@@ -133,7 +132,7 @@ pub fn check(config: &Config, check: &mut impl FnMut(bool, String)) {
             >= server
                 .max_body_size_bytes
                 .saturating_add(server.plain_body_bytes_max()),
-        "server.body_memory_max_mb: must hold at least one body of server.max_body_size_bytes and what it is after decompression, server.max_decompressed_body_size_bytes"
+        "server.body_memory_max_mb: must hold at least one body both as sent (server.max_body_size_bytes) and decompressed (server.max_decompressed_body_size_bytes)"
             .into(),
     );
     check(

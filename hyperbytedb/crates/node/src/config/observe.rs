@@ -1,4 +1,4 @@
-//! Keys of what an operator sees.
+//! The keys for statement statistics, metrics, logging and tracing.
 
 use proto::section;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! `docs/configuration.md`: every key with its default, its variable and what it means.
+//! Generates `docs/configuration.md`: every key with its default, description and environment variable.
 
 use std::fmt::Write;
 
@@ -75,7 +75,7 @@ pub fn document() -> String {
     let defaults = Table::try_from(Config::default()).unwrap_or_default();
     let mut text = String::from(HEAD);
     for (name, section) in SECTIONS {
-        // Writing to a text does not fail.
+        // Writing to a string cannot fail.
         let _written = write!(
             text,
             "\n## {name}\n\n{}\n\n| Key | Default | Description | Variable |\n|---|---|---|---|\n",
@@ -95,12 +95,12 @@ pub fn document() -> String {
     text
 }
 
-/// The variable of the environment that stands for a key.
+/// The environment variable that sets a key.
 fn variable_of(path: &str) -> String {
     format!("{ENV_PREFIX}{}", path.replace('.', "__").to_uppercase())
 }
 
-/// A default as the documentation shows it; `None` of a section.
+/// A default as the documentation shows it; `None` for a section.
 fn default_of(defaults: &Table, path: &str) -> Option<String> {
     let (sections, key) = path.rsplit_once('.')?;
     let mut sections = sections.split('.');
@@ -119,7 +119,7 @@ mod tests {
 
     use super::*;
 
-    /// `HYPERBYTEDB_WRITE_DOCS=1 cargo test --release --workspace` writes it anew.
+    /// `HYPERBYTEDB_WRITE_DOCS=1 cargo test --release --workspace` regenerates the page.
     #[test]
     fn the_documentation_is_that_of_the_keys() {
         let place = concat!(

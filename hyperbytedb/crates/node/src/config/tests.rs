@@ -29,7 +29,7 @@ fn all_mistakes_are_reported_at_once_each_with_its_key() {
         assert!(text.contains(part), "{part:?} is not in {text}");
     }
     let error = load_text("[wal]\nsync = \"never\"\n[server]\ntls_enabled = true\n").unwrap_err();
-    // Two files have to be named.
+    // TLS requires both a certificate path and a key path.
     assert_eq!(error.0.len(), 3);
 }
 

@@ -1,15 +1,15 @@
-//! From merged values to the typed configuration. By way of JSON values: read by figment itself,
-//! the types of all sections were a sixth of this crate's machine code.
+//! Deserializes the merged settings into the typed configuration. This goes through JSON values, because deserializing
+//! all sections with figment itself took a sixth of this crate's machine code.
 
 use figment::value::Dict;
 use serde_json::{Map, Value};
 
 use super::keys::Config;
 
-/// The defaults with what was given in their place.
+/// The defaults, overridden by the configured values.
 ///
 /// # Errors
-/// With each key whose value does not fit its type: a port above 65535, say.
+/// When values do not fit their types, such as a port above 65535. There is one error for each key.
 pub fn typed(given: &Dict) -> Result<Config, Vec<String>> {
     let json = |value: serde_json::Result<Value>| value.map_err(|error| vec![error.to_string()]);
     let defaults = json(serde_json::to_value(Config::default()))?;
@@ -20,7 +20,7 @@ pub fn typed(given: &Dict) -> Result<Config, Vec<String>> {
         serde_json::from_value::<Config>(all)
     };
     read(&given).map_err(|error| {
-        // The error knows no key: each is tried by itself.
+        // The error does not name its key, so each key is tried on its own.
         let mut mistakes = Vec::new();
         single(&given, &mut Vec::new(), &mut |path, alone| {
             if let Err(error) = read(&alone) {
@@ -34,7 +34,7 @@ pub fn typed(given: &Dict) -> Result<Config, Vec<String>> {
     })
 }
 
-/// Puts given values in the place of others, section by section.
+/// Applies overrides, section by section.
 fn replace(all: &mut Value, given: &Value) {
     match (all, given) {
         (Value::Object(all), Value::Object(given)) => {
@@ -46,7 +46,7 @@ fn replace(all: &mut Value, given: &Value) {
     }
 }
 
-/// Calls back for each key, with its path and the whole tree as if it alone were given.
+/// Calls back for each key, with its path and a tree that contains only that key.
 fn single<'a>(given: &'a Value, path: &mut Vec<&'a str>, each: &mut impl FnMut(&[&str], Value)) {
     if let Value::Object(section) = given {
         for (key, value) in section {

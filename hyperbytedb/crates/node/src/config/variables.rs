@@ -1,5 +1,5 @@
-//! InfluxDB's own variables, `INFLUXDB_HTTP_AUTH_ENABLED=true` for instance, as configuration: a
-//! container that is started as theirs was behaves as theirs did.
+//! Reads InfluxDB's environment variables, such as `INFLUXDB_HTTP_AUTH_ENABLED=true`, so that a container started with
+//! the same variables behaves as InfluxDB's did.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::influxdb::FILE_VARIABLE;
 use crate::first_start::is_for_start;
 
 const PREFIX: &str = "INFLUXDB_";
-/// A volume that is mounted there must keep our data as well.
+/// Directory variables are honoured, so that the data stays on the volumes mounted there.
 const DIRECTORIES: [(&str, &str); 3] = [
     ("DATA_DIR", "storage.data_dir"),
     ("DATA_WAL_DIR", "storage.wal_dir"),
@@ -20,11 +20,11 @@ const DIRECTORIES: [(&str, &str); 3] = [
 /// InfluxDB's variables, sorted by their meaning.
 #[derive(Default)]
 pub struct Variables {
-    /// As InfluxDB's file would have them.
+    /// The settings, in the form of InfluxDB's configuration file.
     pub keys: Table,
     /// Our key of each directory, and its path.
     pub directories: Vec<(&'static str, String)>,
-    /// A note for each variable that stands for no key.
+    /// A warning for each variable that matches no key.
     pub unknown: Vec<String>,
 }
 
@@ -35,7 +35,7 @@ impl Variables {
             let Some(name) = variable.strip_prefix(PREFIX) else {
                 continue;
             };
-            // Kubernetes makes these for a service of that name.
+            // Kubernetes sets these if there is a service named `influxdb`.
             let is_of_service = name.starts_with("SERVICE_") || name.starts_with("PORT");
             if is_for_start(name) || is_of_service || variable == FILE_VARIABLE {
                 continue;
@@ -44,7 +44,7 @@ impl Variables {
                 parsed.directories.push((ours, value.clone()));
                 continue;
             }
-            // InfluxDB numbers its listeners, and there is one here.
+            // InfluxDB numbers its listeners, but only one is supported.
             let name = name
                 .strip_prefix("UDP_0_")
                 .map_or_else(|| name.to_string(), |key| format!("UDP_{key}"));

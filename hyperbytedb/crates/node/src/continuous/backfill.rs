@@ -1,6 +1,6 @@
-//! Computes continuous queries over the past. `step` divides a backfill into time ranges, `prepare` makes the statements
-//! of one with the help of `join` and `target`, and `worker` executes one step after the other, so that a backfill never
-//! takes more than a part of the node.
+//! Runs continuous queries over past time ranges. `step` divides a backfill into time ranges, `prepare` builds the
+//! statements of a step with the help of `join` and `target`, and `worker` executes one step at a time, so that a
+//! backfill never uses all of the node's resources.
 
 mod join;
 mod prepare;

@@ -40,7 +40,9 @@ impl Definition {
         let statement =
             parse_statement(text).map_err(|error| QueryError::Invalid(error.to_string()))?;
         let Statement::CreateContinuousQuery(create) = statement else {
-            return Err(QueryError::Invalid(format!("no continuous query: {text}")));
+            return Err(QueryError::Invalid(format!(
+                "not a continuous query: {text}"
+            )));
         };
         let interval = create.select.interval_at(created_ns);
         let Some(interval) = interval.filter(|_| create.computes_intervals()) else {

@@ -83,7 +83,7 @@ impl Order {
         order
     }
 
-    /// For each query, the least of the values of the queries that it waits for. `values` has an item for each query.
+    /// For each query, the minimum of the values of the queries that it waits for. `values` has an item for each query.
     #[must_use]
     pub fn least_of_writers<T: Ord + Copy>(&self, values: &[Option<T>]) -> Vec<Option<T>> {
         let mut written: Vec<Option<T>> = vec![None; self.links.len()];

@@ -309,7 +309,11 @@ mod tests {
         assert_eq!((run.times, run.skipped), (None, Some(0..DAY)));
         daily.kept_since = DAY - 2 * HOUR;
         let run = only(daily, DAY + 1).unwrap();
-        assert_eq!(run.times, Some(0..DAY), "as InfluxDB: it is never whole");
+        assert_eq!(
+            run.times,
+            Some(0..DAY),
+            "as in InfluxDB, since the interval is never complete"
+        );
     }
 
     #[test]

@@ -75,7 +75,7 @@ pub struct Failure {
 /// The kinds of failures.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
-    /// Some points were refused, all others written.
+    /// Some points were rejected, and all others were written.
     Refused,
     /// The statement cannot be executed as it is.
     Invalid,
@@ -179,7 +179,8 @@ impl Queries {
             match Definition::parse(&id.query.text, id.created_ns()) {
                 Ok(Some(definition)) => self.known.push(Known::new(id, definition)),
                 Ok(None) => {
-                    let reason = "it has no aggregate over GROUP BY time(…), so it never runs";
+                    let reason =
+                        "the query has no aggregate over GROUP BY time(…), so it never runs";
                     self.idle.push((id, reason.to_string()));
                 }
                 Err(error) => self.idle.push((id, error.to_string())),

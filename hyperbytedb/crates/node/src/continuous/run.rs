@@ -28,7 +28,7 @@ pub struct Settings {
     pub concurrent_max: usize,
     /// The longest duration of a run; `None` for no limit.
     pub timeout: Option<Duration>,
-    /// The maximum age of missed runs that are made up for.
+    /// The maximum age of missed runs that are still executed.
     pub catch_up_max: Duration,
 }
 
@@ -41,7 +41,7 @@ pub struct ContinuousQueries {
     settings: Settings,
     statistics: Arc<Statistics>,
     queries: Arc<Mutex<Queries>>,
-    /// The planned runs that wait for a free slot. Planning looks at all queries, so it is not repeated for each run.
+    /// The planned runs that wait for a free slot. Planning scans all queries, so it is not repeated for each run.
     planned: VecDeque<(Id, Run)>,
     running: JoinSet<Ended>,
     ended: Vec<Ended>,

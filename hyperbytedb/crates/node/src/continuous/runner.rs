@@ -24,7 +24,7 @@ pub struct Runner {
 #[derive(Debug, Default)]
 pub struct Written {
     pub points: usize,
-    /// Why some points are missing. An invalid statement takes precedence over refused points.
+    /// Why some points are missing. An invalid statement takes precedence over rejected points.
     pub missing: Option<Failure>,
 }
 
@@ -82,7 +82,7 @@ impl Runner {
         let owner = id.query.owner.as_deref();
         let identity = self.users.named(owner).map_err(|error| {
             let owner = owner.unwrap_or_default();
-            again(format!("it belongs to {owner:?}: {error}"))
+            again(format!("cannot run as its owner {owner:?}: {error}"))
         })?;
         let query = Query {
             statements: vec![Statement::Select(Box::new(select.clone()))],
@@ -96,7 +96,7 @@ pub fn failure(error: &QueryError) -> Failure {
     Failure {
         message: match error {
             QueryError::Timeout => {
-                "it ran longer than the limit (continuous_queries.timeout)".to_string()
+                "the query ran longer than the limit (continuous_queries.timeout)".to_string()
             }
             other => other.to_string(),
         },

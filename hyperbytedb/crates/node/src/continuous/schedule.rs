@@ -6,7 +6,7 @@
 //! Two rules go beyond InfluxDB, which loses intervals without them. All boundaries come from [`Buckets`], so a run never
 //! begins or ends inside an interval of its own `SELECT`, whatever the offset and the time zone. And a run reaches back
 //! at least to the interval in which the previous run was due, so every interval is computed once after it has ended,
-//! even if `EVERY` is no multiple or divisor of it.
+//! even if `EVERY` is not a multiple or divisor of it.
 
 use std::ops::Range;
 
@@ -163,7 +163,7 @@ impl Schedule {
         }
     }
 
-    /// The time at which the clocks of the zone showed a period less.
+    /// Subtracts a period from a time, in the wall-clock time of the zone.
     fn earlier(&self, time: i64, period: Period) -> i64 {
         match period {
             Period::Months(months) => self.months_earlier(time, months.into()),

@@ -28,10 +28,10 @@ pub struct MeasurementColumns {
     pub columns: Vec<ExportColumn>,
 }
 
-/// What a copy must remember of a policy to tell, after it was dropped, which points may have expired before that.
+/// What a copy must remember about a policy to determine, once it is dropped, which points may already have expired.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct PolicyLifetime {
-    /// The creation version, which tells the policy from a later one of the same name.
+    /// The creation version, which distinguishes the policy from a later one of the same name.
     pub created: u64,
     /// 0 if points never expire.
     pub duration_ns: i64,
@@ -40,7 +40,7 @@ pub struct PolicyLifetime {
 /// The days available for export.
 #[derive(Debug, Clone, Serialize)]
 pub struct ExportDays {
-    /// The creation version of the database, which tells it from a later one of the same name.
+    /// The creation version of the database, which distinguishes it from a later one of the same name.
     created: u64,
     days: Vec<ExportDay>,
     measurements: Vec<MeasurementColumns>,

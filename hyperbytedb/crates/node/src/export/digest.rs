@@ -1,4 +1,4 @@
-//! Sums of values, which show whether another database holds the same points.
+//! Digests of values, which show whether another database holds the same points.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use storage::{Engine, StorageError, TableName};
 
 use super::{Asked, CHUNK_BYTES, tables};
 
-/// The values that a sum covers.
+/// The values that a digest covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Each {
     Measurement,
@@ -18,13 +18,13 @@ pub enum Each {
     Field,
 }
 
-/// The sums of one series by field and type.
+/// The digests of one series by field and type.
 type Fields = BTreeMap<(String, FieldType), ValueDigest>;
 
-/// Writes a line of JSON for each sum: `values` and their `sum`, in hexadecimal digits. See [`visit_digests`].
+/// Writes a line of JSON for each digest, with the members `values` and `sum` (hexadecimal). See [`visit_digests`].
 ///
 /// # Errors
-/// When the database does not exist, or a file is damaged.
+/// When the database does not exist, or a file is corrupt.
 pub fn write_digests(
     engine: &Engine,
     asked: &Asked,
@@ -68,7 +68,7 @@ pub fn write_digests(
     Ok(())
 }
 
-/// Lines that are sent when there are many.
+/// Buffers output lines and sends them in chunks.
 struct Lines<'a> {
     send: &'a mut dyn FnMut(Bytes) -> bool,
     text: Vec<u8>,
@@ -84,7 +84,7 @@ impl Lines<'_> {
         }
     }
 
-    /// Adds a line for the sum of a measurement, or of the given part of it.
+    /// Adds a line for the digest of a measurement, or of the given part of it.
     fn push(&mut self, name: &TableName, part: &Value, digest: ValueDigest) {
         let mut line = json!({"rp": name.policy, "measurement": name.measurement});
         if let (Some(line), Some(part)) = (line.as_object_mut(), part.as_object()) {

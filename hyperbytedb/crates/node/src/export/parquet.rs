@@ -38,7 +38,7 @@ struct Columns {
 /// numbers are converted to it.
 ///
 /// # Errors
-/// When a data file is missing or damaged.
+/// When a data file is missing or corrupt.
 pub fn write_parquet(
     engine: &Engine,
     name: &TableName,
@@ -71,7 +71,7 @@ pub fn write_parquet(
             Ok(())
         }
         Err(error) => Err(StorageError::Stopped(format!(
-            "no Parquet file can be made: {error}"
+            "cannot write the Parquet file: {error}"
         ))),
     }
 }

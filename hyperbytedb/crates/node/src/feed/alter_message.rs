@@ -1,4 +1,4 @@
-//! The changes of `ALTER DATABASE` and `ALTER MEASUREMENT` as messages.
+//! Converts the changes of `ALTER DATABASE` and `ALTER MEASUREMENT` to and from protobuf messages.
 
 use points::FieldType;
 use proto::v1::{self, change::Kind};
@@ -25,7 +25,11 @@ pub fn of_measurement_rename(rename: MeasurementRename) -> Kind {
 pub fn measurement_rename(rename: v1::RenameMeasurement) -> Result<Change, String> {
     Ok(Change::RenameMeasurement(MeasurementRename {
         database: rename.database,
-        name: name_change(rename.name.ok_or("a rename without names")?),
+        name: name_change(
+            rename
+                .name
+                .ok_or("measurement rename is missing its names")?,
+        ),
         renames_seen: rename.renames_seen,
     }))
 }
@@ -47,7 +51,7 @@ pub fn field_change(alter: v1::AlterField) -> Result<Change, String> {
         database: alter.database,
         measurement: alter.measurement,
         field: alter.field,
-        declared: DeclaredType(field_type.ok_or("a type that is not known to this version")?),
+        declared: DeclaredType(field_type.ok_or("field type is not known to this version")?),
     }))
 }
 

@@ -23,7 +23,9 @@ use super::convert::{blocking, storage_error};
 const QUEUE: usize = 2;
 
 fn name_of(id: Option<TableId>) -> Result<TableName, Status> {
-    let id = id.ok_or_else(|| ClusterError::new(ErrorCode::Malformed, "no measurement"))?;
+    let id = id.ok_or_else(|| {
+        ClusterError::new(ErrorCode::Malformed, "request is missing the measurement")
+    })?;
     Ok(TableName {
         database: id.database,
         policy: id.policy,
@@ -61,7 +63,7 @@ pub fn tables(engine: &Engine, request: TablesRequest) -> Result<TablesResponse,
 /// Computes digests of the values of measurements.
 ///
 /// # Errors
-/// When a file is damaged.
+/// When a file is corrupt.
 pub fn digests(engine: &Engine, request: DigestsRequest) -> Result<DigestsResponse, Status> {
     let schema_index = engine.applied().schema_index;
     let of_scope = |scope: DigestScope| {
@@ -99,7 +101,7 @@ fn halves(sum: u128) -> (u64, u64) {
 /// Computes a digest for each series.
 ///
 /// # Errors
-/// When a file is damaged.
+/// When a file is corrupt.
 pub fn series_digests(
     engine: &Engine,
     request: SeriesDigestsRequest,
@@ -161,11 +163,12 @@ pub fn rows(
 /// Stores rows from another node.
 ///
 /// # Errors
-/// When the rows are damaged or cannot be stored now, or when tombstones were purged here since the rows were read.
+/// When the rows are corrupt or cannot be stored now, or when tombstones were purged here since the rows were read.
 /// Without them, deleted points would reappear.
 pub async fn merge_rows(engine: &Engine, chunk: RowsChunk) -> Result<u64, Status> {
     if engine.applied().purged_below.0 > chunk.purged_below {
-        let message = "deletes were forgotten here since these rows were read: read them again";
+        let message =
+            "tombstones were purged on this node after these rows were read; read them again";
         return Err(ClusterError::new(ErrorCode::NotReady, message).into());
     }
     let merged = engine.merge_rows(chunk.entries).await;
@@ -173,7 +176,7 @@ pub async fn merge_rows(engine: &Engine, chunk: RowsChunk) -> Result<u64, Status
     Ok(rows as u64)
 }
 
-/// Marks gaps in the logs of other nodes as filled, because the missing data has arrived in another way.
+/// Marks gaps in the WALs of other nodes as filled, because the missing data has arrived in another way.
 ///
 /// # Errors
 /// When this cannot be recorded.

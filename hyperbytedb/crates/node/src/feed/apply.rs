@@ -30,7 +30,7 @@ fn apply_one(cluster: &Cluster, entry: LogEntry) -> Result<ApplyResult, Status> 
     let engine = &cluster.engine;
     let at = entry
         .at
-        .ok_or_else(|| Status::invalid_argument("an entry without its place"))?;
+        .ok_or_else(|| Status::invalid_argument("Raft log entry is missing its position"))?;
     follows(engine.applied().index, at.index)?;
     let pins = match &entry.payload {
         Some(Payload::Change(change)) => change.pins.iter().map(decode_pin).collect(),
@@ -77,8 +77,8 @@ fn follows(applied: u64, index: u64) -> Result<(), ClusterError> {
         false => Err(ClusterError::new(
             ErrorCode::NotReady,
             format!(
-                "this database has changes up to {applied} and cannot make change {index}: restart \
-                 the replicator beside it"
+                "this database has applied changes up to {applied} and cannot apply change {index}: restart \
+                 its replicator"
             ),
         )),
     }
@@ -114,7 +114,7 @@ fn content_of(engine: &Engine, payload: Option<Payload>) -> Result<Content, Stat
         Some(Kind::PurgeTombstones(purge)) => (OrderedContent::Purge(Version(purge.below)), None),
         kind => match of_message(kind) {
             Ok(change) => (OrderedContent::Change(change), None),
-            // All nodes of this version refuse the change alike. Waiting for it instead would block all later changes.
+            // All nodes of this version reject the change. Waiting for it instead would block all later changes.
             Err(message) => (
                 OrderedContent::Blank,
                 Some((ErrorCode::UnknownChange, message)),

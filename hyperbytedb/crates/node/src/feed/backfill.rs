@@ -1,4 +1,4 @@
-//! Changes of backfills as messages.
+//! Converts backfill changes to and from protobuf messages.
 
 use proto::v1::{self, backfill::Step, change::Kind};
 use storage::{BackfillProgress, BackfillRange, BackfillState, BackfillStep, Change, Version};
@@ -37,7 +37,7 @@ pub fn message(database: String, query: String, step: BackfillStep) -> Kind {
 pub fn change(message: v1::Backfill) -> Result<Change, String> {
     let step = match message
         .step
-        .ok_or("a step of a backfill that is not known to this version")?
+        .ok_or("backfill step is not known to this version")?
     {
         Step::Start(start) => BackfillStep::Start {
             range: BackfillRange {
@@ -82,7 +82,7 @@ fn state(number: i32) -> Result<BackfillState, String> {
         Ok(v1::BackfillState::Cancelled) => Ok(BackfillState::Cancelled),
         Ok(v1::BackfillState::Failed) => Ok(BackfillState::Failed),
         Ok(v1::BackfillState::Unspecified) | Err(_) => Err(format!(
-            "state {number} of a backfill is not known to this version"
+            "backfill state {number} is not known to this version"
         )),
     }
 }

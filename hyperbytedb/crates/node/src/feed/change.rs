@@ -18,11 +18,11 @@ use super::error::FeedError;
 const CALL_TIMEOUT: Duration = Duration::from_secs(12);
 /// How long a change waits for a leader before it is authorized.
 const ELECTION_WAIT: Duration = Duration::from_secs(8);
-/// The refusal of schema changes on a cluster member that runs standalone. The other nodes would not learn of them, and
-/// the schemas would diverge for good.
-const OF_CLUSTER: &str = "this node belongs to a cluster, which changes the schema of all its nodes \
-                          together: set cluster.enabled = true and start its replicator; to go on \
-                          without the others, make it a cluster of its own (hyperbytedb-replicator \
+/// The error for schema changes on a cluster member that runs standalone. The other nodes would not learn of them, and
+/// the schemas would diverge permanently.
+const OF_CLUSTER: &str = "this node belongs to a cluster, so schema changes must reach all its nodes: \
+                          set cluster.enabled = true and start its replicator; to continue \
+                          without the other nodes, make it a single-node cluster (hyperbytedb-replicator \
                           --force-new-cluster)";
 
 /// Applies schema changes: on this node if it is standalone, otherwise on all nodes of its cluster in the same order.
@@ -50,7 +50,7 @@ impl Changes {
         }
     }
 
-    /// Returns a copy whose changes are refused unless some names still denote the pinned databases.
+    /// Returns a copy whose changes are rejected unless the pinned names still refer to the same databases.
     #[must_use]
     pub fn pinned(&self, pins: &[DatabasePin]) -> Self {
         Self {
@@ -62,7 +62,7 @@ impl Changes {
     /// Applies a change. When this returns, this node has applied it. Blocks the calling thread.
     ///
     /// # Errors
-    /// When the schema refuses the change, or the cluster cannot agree on it now.
+    /// When the schema rejects the change, or the cluster cannot agree on it now.
     pub fn make(&self, change: &Change) -> Result<(), FeedError> {
         match &self.cluster {
             Some(cluster) => block_on(cluster.propose(change, &self.pins)),
@@ -92,7 +92,7 @@ impl Changes {
     /// Waits until this node has all changes that the cluster has made. Blocks like [`Changes::make`].
     ///
     /// # Errors
-    /// When the cluster does not answer.
+    /// When the cluster does not respond.
     pub fn catch_up(&self) -> Result<(), FeedError> {
         match &self.cluster {
             Some(cluster) => block_on(cluster.catch_up()),
@@ -103,12 +103,12 @@ impl Changes {
     /// As [`Changes::catch_up`], but waits for an election as long as a change does.
     ///
     /// # Errors
-    /// When the cluster does not answer.
+    /// When the cluster does not respond.
     pub fn catch_up_for_change(&self) -> Result<(), FeedError> {
         let deadline = Instant::now() + ELECTION_WAIT;
         loop {
             match self.catch_up() {
-                // Rounds keep a minimum distance, so this does not spin.
+                // Rounds have a minimum interval, so this does not spin.
                 Err(FeedError::Unavailable(_)) if Instant::now() < deadline => {}
                 outcome => return outcome,
             }
@@ -116,10 +116,10 @@ impl Changes {
     }
 
     /// Looks up the objects that a change refers to. If one is missing, another node may have just created it, so this
-    /// catches up with the cluster and looks again. Blocks like [`Changes::make`].
+    /// catches up with the cluster and retries. Blocks like [`Changes::make`].
     ///
     /// # Errors
-    /// When `look` fails, or the cluster does not answer.
+    /// When `look` fails, or the cluster does not respond.
     pub fn look<T>(
         &self,
         look: impl Fn(&Schema) -> Result<T, QueryError>,
@@ -163,7 +163,7 @@ impl Cluster {
             Ok(answer) => answer.map_err(|status| self.error_of(status))?.into_inner(),
             Err(_) => {
                 return Err(FeedError::Unknown(format!(
-                    "the replicator has not answered within {CALL_TIMEOUT:?}"
+                    "the replicator did not respond within {CALL_TIMEOUT:?}"
                 )));
             }
         };

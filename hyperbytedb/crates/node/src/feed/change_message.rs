@@ -1,4 +1,4 @@
-//! Schema changes as messages.
+//! Converts schema changes to and from protobuf messages.
 
 use proto::v1::{self, change::Kind};
 use storage::migration::MigrationStep;
@@ -113,7 +113,7 @@ fn migration_message(step: &MigrationStep) -> Result<Kind, FeedError> {
 
 fn migration_from_json(json: &[u8]) -> Result<Change, String> {
     let step =
-        serde_json::from_slice(json).map_err(|error| format!("a step of a migration: {error}"))?;
+        serde_json::from_slice(json).map_err(|error| format!("invalid migration step: {error}"))?;
     Ok(Change::Migration(step))
 }
 
@@ -206,7 +206,7 @@ fn scope_message(scope: MeasurementScope) -> Result<Option<v1::delete::Measureme
             Some(v1::delete::Measurements::MeasurementMatch(pattern))
         }
         MeasurementScope::Fields(..) => {
-            let message = "a delete of fields is a change of its own (DropFields)";
+            let message = "fields cannot be removed by a Delete change; use DropFields";
             return Err(FeedError::Refused(message.to_string()));
         }
     })
@@ -265,7 +265,7 @@ fn privilege_of(number: i32) -> Result<Privilege, String> {
 /// When this version does not know the change.
 pub(super) fn of_message(kind: Option<Kind>) -> Result<Change, String> {
     Ok(
-        match kind.ok_or("a change that is not known to this version")? {
+        match kind.ok_or("schema change is not known to this version")? {
             Kind::CreateDatabase(create) => Change::CreateDatabase {
                 name: create.name,
                 policy: create
@@ -343,7 +343,7 @@ pub(super) fn of_message(kind: Option<Kind>) -> Result<Change, String> {
                 name: drop.name,
             },
             Kind::SetMembers(_) | Kind::SetClusterId(_) | Kind::PurgeTombstones(_) => {
-                return Err("this version does not make such a change".to_string());
+                return Err("this version does not support this kind of schema change".to_string());
             }
         },
     )
@@ -353,7 +353,7 @@ fn delete_of(delete: v1::Delete) -> Result<Change, String> {
     let series = match delete.series.as_ref() {
         [] => SeriesPredicate::All,
         bytes => serde_json::from_slice(bytes)
-            .map_err(|error| format!("the condition of a delete is damaged: {error}"))?,
+            .map_err(|error| format!("the condition of a delete is corrupt: {error}"))?,
     };
     Ok(Change::Delete {
         database: delete.database,

@@ -148,7 +148,7 @@ impl Cluster {
     /// The replicator's status of itself and the other nodes, at most a second old.
     ///
     /// # Errors
-    /// When the replicator does not answer.
+    /// When the replicator does not respond.
     pub async fn status(&self) -> Result<StatusResponse, FeedError> {
         let mut held = self.status.lock().await;
         if let Some((at, status)) = held.as_ref()
@@ -196,7 +196,7 @@ impl Cluster {
         let _over = tokio::time::timeout_at((self.began + TIME_WAIT).into(), told).await;
     }
 
-    /// Refuses writes that would not reach the other nodes.
+    /// Rejects writes that would not reach the other nodes.
     ///
     /// # Errors
     /// When this node was expelled from the cluster.

@@ -18,7 +18,7 @@ pub fn storage_error(error: &StorageError) -> Status {
 pub async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Status> + Send + 'static,
 ) -> Result<T, Status> {
-    let interrupted = |_| Status::internal("the work was interrupted");
+    let interrupted = |_| Status::internal("the blocking task was interrupted");
     tokio::task::spawn_blocking(work)
         .await
         .map_err(interrupted)?
@@ -36,7 +36,7 @@ pub fn of_text<M: Message + Default>(text: Option<&str>) -> Result<M, Status> {
     };
     let bytes = BASE64_STANDARD.decode(text).ok();
     let message = bytes.and_then(|bytes| M::decode(bytes.as_slice()).ok());
-    message.ok_or_else(|| Status::data_loss("a record of the cluster in the catalog is damaged"))
+    message.ok_or_else(|| Status::data_loss("a cluster record in the catalog is corrupt"))
 }
 
 /// The position of the catalog in the Raft log; `None` before the first entry.

@@ -9,33 +9,33 @@ use storage::StorageError;
 /// The reason why the cluster did not fulfil a request.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum FeedError {
-    /// The schema refuses the change, or this node cannot apply it.
+    /// The schema rejects the change, or this node cannot apply it.
     #[error("{0}")]
     Storage(#[from] StorageError),
-    /// With the message of the node that refused it.
+    /// With the message of the node that rejected it.
     #[error("{0}")]
     Refused(String),
     #[error(
-        "the replicator of this node does not answer ({address}): {message}; writes and queries go on"
+        "the replicator of this node does not respond ({address}): {message}; writes and queries still work"
     )]
     ReplicatorDown { address: String, message: String },
     /// A retry may succeed.
     #[error("{0}")]
     Unavailable(String),
     #[error(
-        "this node is being filled from others ({percent} %); ask another one, or set \
+        "this node is in its initial sync ({percent} %); query another node, or set \
          cluster.read_while_syncing"
     )]
     Syncing { percent: u32 },
-    #[error("this node takes no writes, since no other node would get them: {0}")]
+    #[error("this node rejects writes because they cannot be replicated: {0}")]
     PutOut(String),
     /// The change may have been applied, or may still be.
     #[error("outcome unknown: {0}")]
     Unknown(String),
     /// This node has stored the write and is replicating it, but it has not reached the requested number of nodes.
     #[error(
-        "outcome unknown: stored on {stored} of {members} nodes after {waited:?}, on its way to \
-         the others; a retry with the same timestamps does no harm"
+        "outcome unknown: stored on {stored} of {members} nodes after {waited:?}, still replicating to \
+         the others; it is safe to retry with the same timestamps"
     )]
     TooFewNodes {
         stored: usize,

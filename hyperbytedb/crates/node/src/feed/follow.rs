@@ -32,7 +32,7 @@ pub fn follow(
     let log_id = cluster.engine.identity().log_id;
     if request.log_id != log_id {
         let message = format!(
-            "this node's log is {log_id:016x}, not {:016x}: it was lost or restored; begin anew",
+            "this node's WAL has ID {log_id:016x}, not {:016x}: it was lost or restored; restart replication",
             request.log_id
         );
         return Err(ClusterError::new(ErrorCode::OtherLog, message).into());
@@ -49,7 +49,7 @@ pub fn follow(
         let superseded = async { newer.wait_for(|latest| *latest != number).await.map(drop) };
         let ended = tokio::select! {
             _ = superseded => {
-                Err(ClusterError::new(ErrorCode::Superseded, "a newer Follow began").into())
+                Err(ClusterError::new(ErrorCode::Superseded, "superseded by a newer Follow stream").into())
             }
             ended = send_all(&cluster, &request, &items) => ended,
         };

@@ -10,7 +10,7 @@ use storage::{ContinuousQuery, LastRun, Result};
 
 use super::cluster::Cluster;
 
-/// Stands for the last run of a query that has only failed so far. Nodes of earlier versions take it for a run long ago.
+/// Stands for the last run of a query that has only failed so far. Older nodes treat it as a run long ago.
 const NEVER: i64 = i64::MIN;
 
 /// The latest outcome of each query that has failed on any node, by database and name. A later success stays in the
@@ -77,7 +77,7 @@ pub fn told(cluster: &Cluster) -> Vec<v1::LastRun> {
     let mut runs = Vec::new();
     cluster.engine.with_schema(|schema| {
         let mut outcomes = cluster.run_errors.0.lock();
-        // The outcomes of dropped queries stay behind.
+        // The outcomes of dropped queries are discarded.
         let mut before = std::mem::take(&mut *outcomes);
         for database in schema.databases.values() {
             for query in &database.continuous_queries {

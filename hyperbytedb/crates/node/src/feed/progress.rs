@@ -27,7 +27,7 @@ pub async fn take(
         Ok(())
     };
     let mut reports = std::pin::pin!(reports);
-    // The stream shows that the replicator is up, so the cluster can be asked now.
+    // The stream shows that the replicator is up, so the cluster can be queried now.
     tokio::select! {
         ended = &mut reports => ended,
         () = cluster.catch_up_after_start() => reports.await,

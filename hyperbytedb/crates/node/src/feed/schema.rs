@@ -43,7 +43,7 @@ impl Cluster {
     /// missing afterwards do not exist.
     ///
     /// # Errors
-    /// When no majority answers, or this node falls behind.
+    /// When no majority responds, or this node falls behind.
     pub async fn catch_up(&self) -> Result<(), FeedError> {
         // Boxed, because otherwise the future of every write would have to reserve space for it.
         let index = Box::pin(self.read_index()).await?;

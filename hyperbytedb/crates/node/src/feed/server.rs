@@ -96,7 +96,7 @@ impl Drop for FeedServer {
         if let Listener::Unix(_, path) = &self.listener
             && let Err(error) = std::fs::remove_file(path)
         {
-            tracing::debug!(%error, path = %path.display(), "the socket stays");
+            tracing::debug!(%error, path = %path.display(), "cannot remove the socket file");
         }
     }
 }
@@ -113,7 +113,7 @@ fn bind_unix(path: &Path) -> Result<UnixListener, FeedServerError> {
     }
     if path.exists() {
         if StdUnixStream::connect(path).is_ok() {
-            return Err(failed("another process listens there".to_string()));
+            return Err(failed("another process is listening on it".to_string()));
         }
         std::fs::remove_file(path).map_err(failed_io)?;
     }
@@ -134,7 +134,7 @@ fn spawn(stream: Either<UnixStream, TcpStream>, cluster: Arc<Cluster>, secret: &
         match crate::layers::same_secret(given, wanted.as_bytes()) {
             true => Ok(request),
             false => Err(Status::unauthenticated(
-                "the secret differs (cluster.secret): both processes of a node read one file",
+                "cluster.secret does not match; the database and its replicator must use the same configuration file",
             )),
         }
     };

@@ -21,7 +21,7 @@ use super::cluster::Cluster;
 use super::convert::{blocking, cluster_id, membership, of_text, raft_position, storage_error};
 use super::{anti_entropy, apply, follow, last_runs, progress, snapshot};
 
-/// The format of log entries that this version reads and writes.
+/// The format of WAL entries that this version reads and writes.
 const ENTRY_FORMAT: u32 = 2;
 
 /// Serves the replicator's calls.

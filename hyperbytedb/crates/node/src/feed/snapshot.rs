@@ -14,12 +14,12 @@ const SNAPSHOT_BYTES_MAX: u64 = 1 << 30;
 /// The current schema in chunks.
 ///
 /// # Errors
-/// When the record of the members is damaged.
+/// When the membership record is corrupt.
 pub fn chunks(engine: &Engine) -> Result<Vec<SnapshotChunk>, Status> {
     let snapshot = engine.schema_snapshot();
     let (membership, membership_at) = membership(&snapshot.applied)?;
     let data = serde_json::to_vec(&snapshot)
-        .map_err(|error| Status::internal(format!("the schema cannot be written: {error}")))?;
+        .map_err(|error| Status::internal(format!("cannot serialize the schema: {error}")))?;
     let header = SnapshotHeader {
         applied: raft_position(&snapshot.applied),
         membership,
@@ -60,5 +60,5 @@ pub async fn collect(mut chunks: Streaming<SnapshotChunk>) -> Result<SchemaSnaps
         return Err(Status::invalid_argument("the snapshot is not complete"));
     }
     serde_json::from_slice(&data)
-        .map_err(|error| Status::invalid_argument(format!("the snapshot is damaged: {error}")))
+        .map_err(|error| Status::invalid_argument(format!("the snapshot is corrupt: {error}")))
 }

@@ -14,7 +14,7 @@ pub trait Gate<Out>: Send + Sync + 'static {
     /// The extension that is attached to admitted requests.
     type Pass: Clone + Send + Sync + 'static;
 
-    /// Returns facts about an admitted request, such as its user, or the response that refuses it.
+    /// Returns facts about an admitted request, such as its user, or the response that rejects it.
     fn admit(
         &self,
         request: &Parts,

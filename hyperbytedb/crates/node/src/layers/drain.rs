@@ -19,8 +19,8 @@ use tower::{Layer, Service};
 use super::receive::ReceiveLimits;
 use super::{Finish, Finished};
 
-/// The minimum average rate of a body in bytes per second. A slower body uses up its stall timeout once for the whole
-/// body, not anew at each pause.
+/// The minimum average rate of a body in bytes per second. For a slower body, the stall timeout applies to the whole
+/// body instead of to each pause.
 const RATE_BYTES_MIN: u64 = 1024;
 
 /// Request extension that keeps the connection busy while any clone of it exists.

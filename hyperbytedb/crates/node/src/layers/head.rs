@@ -1,5 +1,5 @@
-//! Request extensions that the server derives from the head of a request: a refusal, or a query string that is too long
-//! for the HTTP library.
+//! Request extensions that the server derives from the head of a request: a rejection, or a query string that is too
+//! long for the HTTP library.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use hyper::Uri;
 use hyper::http::Extensions;
 
-/// The reason why the head of a request was refused. The server attaches it to a placeholder request, so that the
+/// The reason why the head of a request was rejected. The server attaches it to a placeholder request, so that the
 /// response keeps its order on the connection and passes the same layers as others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum HeadError {
@@ -17,7 +17,7 @@ pub enum HeadError {
     #[error("unsupported HTTP version: this server speaks HTTP/1.0, HTTP/1.1 and HTTP/2")]
     Version,
     /// With the limit in bytes.
-    #[error("the head of the request is longer than {0} bytes (server.max_header_bytes)")]
+    #[error("the request line and headers are longer than {0} bytes (server.max_header_bytes)")]
     TooLarge(usize),
     /// With the maximum number of headers.
     #[error("the request has more than {0} headers")]
@@ -26,7 +26,7 @@ pub enum HeadError {
     #[error("the path of the request is longer than {0} bytes")]
     PathTooLong(usize),
     #[error(
-        "timeout: the head of the request did not come to its end within {} s (server.header_timeout_secs)", .0.as_secs_f64()
+        "timeout: the request headers were not received within {} s (server.header_timeout_secs)", .0.as_secs_f64()
     )]
     Slow(Duration),
 }

@@ -22,7 +22,9 @@ pub struct Replicated;
 
 /// A replication header from a sender that is not an authenticated peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("X-Hyperbytedb-Replicated is for nodes of this cluster: the request is none of theirs")]
+#[error(
+    "X-Hyperbytedb-Replicated is reserved for nodes of this cluster, and the sender is not an authenticated node"
+)]
 pub struct Forged;
 
 /// The criteria for authenticated peers.

@@ -1,4 +1,4 @@
-//! Refuses the requests that foreign web pages send through a user's browser. [`OriginPolicy`] makes the decision.
+//! Rejects the requests that foreign web pages send through a user's browser. [`OriginPolicy`] makes the decision.
 
 mod policy;
 mod site;
@@ -15,7 +15,7 @@ use self::policy::Verdict;
 pub use self::policy::{OriginError, OriginPolicy};
 pub use self::site::{AllowedOrigins, InvalidOrigin};
 
-/// Request extension: a browser sent this request without saying for which page, so it must change nothing.
+/// Request extension: a browser sent this request without identifying its page, so it must be read-only.
 #[derive(Debug, Clone, Copy)]
 pub struct UnknownPage;
 
@@ -25,7 +25,7 @@ pub trait OriginGuard<Out>: Send + Sync + 'static {
     /// that the policy does not allow.
     fn is_exempt<In>(&self, request: &Request<In>) -> bool;
 
-    /// The response to a refused request.
+    /// The response to a rejected request.
     fn refuse(&self, error: OriginError) -> Response<Out>;
 }
 

@@ -1,4 +1,4 @@
-//! Refuses requests that exceed a rate per second.
+//! Rejects requests that exceed a rate per second.
 
 use std::future::{Ready, ready};
 use std::sync::Arc;

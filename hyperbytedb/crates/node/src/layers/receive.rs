@@ -30,11 +30,11 @@ pub enum ReceiveError {
     /// With InfluxDB's message.
     #[error("Request Entity Too Large")]
     TooLarge,
-    #[error("the body came too slowly (server.body_timeout_secs); try again")]
+    #[error("timed out reading the request body (server.body_timeout_secs); try again")]
     Slow,
     /// The bodies of all requests together have reached the memory limit.
     #[error(
-        "the server is overloaded: bodies of requests fill server.body_memory_max_mb; try again"
+        "the server is overloaded: request bodies have reached the memory limit (server.body_memory_max_mb); try again"
     )]
     NoRoom,
     /// The client disconnected or sent an invalid body.
@@ -318,7 +318,7 @@ mod tests {
     use std::collections::VecDeque;
     use std::convert::Infallible;
 
-    /// A body in pieces, which then either ends or stays pending.
+    /// A body in chunks, which then either ends or stays pending.
     struct Pieces {
         pieces: VecDeque<&'static str>,
         ends: bool,

@@ -16,7 +16,7 @@ use crate::outlive::Outlive;
 /// The response took too long; the write may still succeed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "timeout: no answer within {} s (server.request_timeout_secs); the outcome is unknown: the points may be stored or may not. Sending them again does no harm", .0.as_secs_f64()
+    "timeout: no response within {} s (server.request_timeout_secs); the outcome is unknown: the points may or may not have been stored. It is safe to send them again", .0.as_secs_f64()
 )]
 pub struct OutcomeUnknown(pub Duration);
 

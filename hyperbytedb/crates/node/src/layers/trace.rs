@@ -88,9 +88,9 @@ impl<Out, E> Finish<Result<Response<Out>, E>> for Log {
         let milliseconds = self.started.elapsed().as_secs_f64() * 1e3;
         if response.status().is_server_error() {
             let (id, method, path) = (self.id(), self.method.as_str(), self.uri.path());
-            tracing::warn!(id, method, path, status, milliseconds, "answered");
+            tracing::warn!(id, method, path, status, milliseconds, "request completed");
         } else {
-            tracing::debug!(status, milliseconds, "answered");
+            tracing::debug!(status, milliseconds, "request completed");
         }
         // Recorded after the log line, which already contains the status.
         Span::current().record("status", status);

@@ -106,7 +106,7 @@ fn create_database(source: &SourceDatabase, record: &MigratedDatabase) -> Change
     }
 }
 
-/// A duration for people.
+/// Formats a retention duration for messages.
 #[must_use]
 pub fn describe_duration(duration_ns: i64) -> String {
     match duration_ns {
@@ -141,7 +141,7 @@ impl DatabasePlanner<'_> {
         let name = &self.database.name;
         if is_used_by_clients(self.database, self.record, self.has_client_points) {
             plan.notes.push(format!(
-                "InfluxDB no longer has the database {name:?}; it stays here with what clients have written"
+                "InfluxDB no longer has the database {name:?}; it is retained here because clients have used it"
             ));
         } else if self.request.policy.is_none() && !self.has_client_deletes() {
             return plan
@@ -152,7 +152,7 @@ impl DatabasePlanner<'_> {
         self.follow_subscriptions(plan);
     }
 
-    /// Their tombstones would go with the database, and are needed if the old server creates it again.
+    /// Client tombstones would be dropped with the database, but are needed if the old server creates it again.
     fn has_client_deletes(&self) -> bool {
         let mut stones = self.schema.tombstones(self.database.stored_name()).iter();
         stones.any(|stone| stone.tombstone.floor == Version::ZERO)
@@ -227,8 +227,8 @@ impl DatabasePlanner<'_> {
             }
             if (self.has_client_points)(database, name) {
                 plan.notes.push(format!(
-                    "InfluxDB no longer has the retention policy {name:?} of {database:?}; it stays here with what \
-                     clients have written"
+                    "InfluxDB no longer has the retention policy {name:?} of {database:?}; it is retained here \
+                     because clients have written to it"
                 ));
             } else {
                 plan.changes.push(Change::DropPolicy {

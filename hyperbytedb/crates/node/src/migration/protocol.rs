@@ -20,7 +20,7 @@ pub struct SyncRequest {
     pub is_partial: bool,
     /// Whether the source is a data directory.
     pub is_from_directory: bool,
-    /// Takes the source for the current state of the right server, whatever speaks against it.
+    /// Skips the checks that the source is current and comes from the same server.
     pub is_forced: bool,
     pub databases: Vec<SourceDatabase>,
     /// Databases here that were copied from one that the server no longer has.

@@ -14,13 +14,13 @@ const PRECISION_NS: i64 = 1_000_000_000;
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SourceError {
     #[error(
-        "the open migration seems to be from another InfluxDB. If this is the same server, add --force. Otherwise \
+        "the open migration seems to be from another InfluxDB. If this is the same server, add --force. Otherwise, \
          complete that migration first, or abandon it with `hyperbytedb migrate cancel`"
     )]
     OtherServer,
     #[error(
-        "the source is from {given}, but {database:?} was copied as of {applied}, and this would undo what has happened \
-         since: name a newer source, or add --force if this is InfluxDB's current state"
+        "the source is from {given}, but {database:?} was copied as of {applied}, so this run would undo newer \
+         changes: use a newer source, or add --force if this is InfluxDB's current state"
     )]
     Older {
         database: String,
@@ -28,12 +28,12 @@ pub enum SourceError {
         applied: String,
     },
     #[error(
-        "the migration of {0:?} is finished, and copying it again would bring back what clients have deleted since: \
-         compare with `hyperbytedb migrate verify`, or add --force to copy it below the data that is here"
+        "the migration of {0:?} is finished, and copying it again would restore data that clients have since deleted: \
+         compare with `hyperbytedb migrate verify`, or add --force to copy it again (existing data takes precedence)"
     )]
     Finished(String),
     #[error(
-        "{database:?} is being copied from {linked:?}, so it cannot be copied from {given:?}, too"
+        "{database:?} is already being copied from {linked:?} and cannot also be copied from {given:?}"
     )]
     OtherDatabase {
         database: String,
@@ -100,7 +100,7 @@ pub fn check(schema: &Schema, request: &SyncRequest, as_of_ns: i64) -> Result<()
     Ok(())
 }
 
-/// Files name their server by an id. A URL does not reveal it, so any shared mark counts then, such as a shard.
+/// Files identify their server by its id. A URL does not reveal the id, so any shared mark, such as a shard, counts.
 fn is_same_server(known: &BTreeSet<String>, given: &BTreeSet<String>) -> bool {
     let has =
         |marks: &BTreeSet<String>, kind: &str| marks.iter().any(|mark| mark.starts_with(kind));

@@ -19,8 +19,10 @@ pub fn plan(
 ) -> Result<(), StorageError> {
     let migration = schema.open_migration()?;
     if is_older(as_of_ns, migration.users_as_of_ns) {
-        plan.notes
-            .push("users stay as an earlier run has taken them from a newer source".to_string());
+        plan.notes.push(
+            "users are unchanged, because an earlier run copied them from a newer source"
+                .to_string(),
+        );
         return Ok(());
     }
     let existing: HashMap<&str, &User> = schema
@@ -63,10 +65,10 @@ pub fn plan(
                 }
             }
             (Some(_), _) => plan.notes.push(format!(
-                "user {name:?} keeps the password and privileges given here"
+                "user {name:?} keeps the password and privileges that were set on this server"
             )),
             (None, _) => plan.notes.push(format!(
-                "user {name:?} was dropped here, and is not created again"
+                "user {name:?} was dropped here and is not recreated"
             )),
         }
     }
@@ -123,7 +125,7 @@ fn follow_password(source: &SourceUser, record: &MigratedUser, plan: &mut Plan) 
             instead_of: None,
         }),
         None => plan.notes.push(format!(
-            "the password of user {:?} is as of the last run from files: a running InfluxDB does not reveal it",
+            "the password of user {:?} is unchanged since the last run from files: a running InfluxDB does not reveal passwords",
             source.name
         )),
     }
@@ -173,7 +175,7 @@ fn demote(schema: &Schema, demotions: Vec<(&User, Change)>, plan: &mut Plan) {
     for (user, change) in demotions {
         if user.admin && admins == 1 {
             plan.problems.push(format!(
-                "user {:?} is no admin in InfluxDB any more, but is the last one here: create another admin and run again",
+                "user {:?} is no longer an admin in InfluxDB, but is the last admin here: create another admin and run again",
                 user.name
             ));
             continue;

@@ -79,7 +79,10 @@ impl Found {
         if let Some(file) = manifest.files().find(is_missing) {
             return Err(MirrorError::Damaged {
                 place: bucket.place(&key_of(&file.path)),
-                message: format!("there is no object of {} bytes", file.bytes),
+                message: format!(
+                    "the object is missing or does not have the expected {} bytes",
+                    file.bytes
+                ),
             });
         }
         let recovered = Recovered {
@@ -94,12 +97,12 @@ impl Found {
         let made = tokio::task::spawn_blocking(move || {
             let directory = &config.data_dir;
             std::fs::create_dir_all(directory)
-                .map_err(|error| StorageError::io("cannot make directory", directory, error))?;
+                .map_err(|error| StorageError::io("cannot create directory", directory, error))?;
             restore_from(&config, &manifest, Some(remote))?;
             predecessors.write(&config.meta_dir)
         });
         made.await
-            .map_err(|_| MirrorError::Stopped("making the catalog failed"))??;
+            .map_err(|_| MirrorError::Stopped("creating the catalog failed"))??;
         Ok(recovered)
     }
 }

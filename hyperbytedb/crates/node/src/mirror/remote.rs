@@ -38,7 +38,9 @@ impl BucketFiles {
             .build();
         Ok(Arc::new(Self {
             bucket: Bucket::open(&settings.bucket).await?,
-            runtime: Some(runtime.map_err(|_| MirrorError::Stopped("there is no thread for it"))?),
+            runtime: Some(runtime.map_err(|_| {
+                MirrorError::Stopped("cannot start the thread that reads from the bucket")
+            })?),
         }))
     }
 }
@@ -62,7 +64,7 @@ impl Remote for BucketFiles {
             }
             Ok(Err(error)) => Err(io::Error::other(error)),
             Err(_) => {
-                let message = format!("{place} does not come");
+                let message = format!("timed out reading {place}");
                 Err(io::Error::new(io::ErrorKind::TimedOut, message))
             }
         })

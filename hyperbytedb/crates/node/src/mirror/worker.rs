@@ -19,15 +19,15 @@ use super::{
 };
 use crate::worker::Worker;
 
-/// The pause between two comparisons: at least `REST`, at most `REST_MAX`, and in between `REST_FACTOR` times the
-/// duration of the last comparison.
+/// The delay between two sync passes: `POLL_INTERVAL_FACTOR` times the duration of the last pass, clamped to
+/// `POLL_INTERVAL_MIN` and `POLL_INTERVAL_MAX`.
 const REST: Duration = Duration::from_secs(1);
 const REST_MAX: Duration = Duration::from_secs(60);
 const REST_FACTOR: u32 = 50;
-/// The pause after an error.
+/// The delay after an error.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// The time that a start waits for the bucket.
+/// The time that startup waits for the bucket.
 const START: Duration = Duration::from_secs(10);
 
 /// Bytes uploaded to the bucket.
@@ -79,12 +79,12 @@ pub struct Mirror {
     contents: Option<Contents>,
     /// The hash of the manifest in the bucket.
     told: Option<u64>,
-    /// The time that the last comparison needed to list the node's files.
+    /// The time that the last sync pass needed to list the node's files.
     looked: Duration,
 }
 
-/// The pause after a comparison that took `looked`. When the disk is full, the pause is shorter, because mirrored files
-/// can be deleted from the disk.
+/// The delay after a sync pass that took `looked`. A full disk shortens it, because local copies of mirrored
+/// files can be evicted.
 fn rest_after(looked: Duration, has_failed: bool, is_disk_full: bool) -> Duration {
     match (has_failed, is_disk_full) {
         (true, _) => PAUSE,
@@ -119,7 +119,10 @@ impl Mirror {
         match tokio::time::timeout(START, mirror.claim()).await {
             Ok(Err(error)) if error.is_final() => return Err(error),
             Ok(Err(error)) => status.set(Some(error.to_string())),
-            Err(_) => status.set(Some(format!("{} is slow", mirror.bucket.place("")))),
+            Err(_) => status.set(Some(format!(
+                "timed out waiting for {}",
+                mirror.bucket.place("")
+            ))),
             Ok(Ok(())) => {}
         }
         Ok((mirror, status))
@@ -150,7 +153,7 @@ impl Mirror {
         let began = Instant::now();
         let engine = self.engine.clone();
         let looked = tokio::task::spawn_blocking(move || engine.files_now(None));
-        let stopped = |_| MirrorError::Stopped("looking at the node's files failed");
+        let stopped = |_| MirrorError::Stopped("listing the node's files failed");
         let backup = Arc::new(looked.await.map_err(stopped)??);
         self.looked = began.elapsed();
         let Some(contents) = self.contents.as_mut() else {
@@ -197,7 +200,7 @@ impl Mirror {
             let kept = tokio::task::spawn_blocking(move || {
                 engine.keep_local(max, &|file| there.contains(&file.path))
             });
-            let stopped = |_| MirrorError::Stopped("letting go of files failed");
+            let stopped = |_| MirrorError::Stopped("evicting local files failed");
             kept.await.map_err(stopped)??;
         }
         Ok(())
@@ -225,7 +228,7 @@ async fn send_files(
             transfers.spawn(send_file(bucket.clone(), backup.clone(), file.clone()));
         }
         while let Some(sent) = transfers.join_next().await {
-            let stopped = |_| MirrorError::Stopped("sending a file failed");
+            let stopped = |_| MirrorError::Stopped("uploading a file failed");
             let file = sent.map_err(stopped)??;
             contents.add(&file);
             waiting = (waiting.0 - 1, waiting.1 - file.bytes);
@@ -279,7 +282,7 @@ impl Worker for Mirror {
     async fn rest(&mut self) {
         let (began, has_failed) = (Instant::now(), self.status.trouble().is_some());
         loop {
-            // The disk may fill up during the pause.
+            // The disk may fill up during the delay.
             let is_disk_full = self.engine.disk_full().is_some();
             let rest = rest_after(self.looked, has_failed, is_disk_full);
             let left = rest.saturating_sub(began.elapsed());

@@ -64,7 +64,7 @@ pub struct Statistics {
     pub continuous_running: Counter,
     /// The delay of the oldest interval that has ended but is not computed, in nanoseconds.
     pub continuous_lag_ns: Counter,
-    /// Intervals that were skipped because they lay too far back.
+    /// Intervals that were skipped because they were too old.
     pub continuous_skipped: Counter,
     pub udp: Udp,
     pub subscriptions: Subscriptions,

@@ -40,7 +40,7 @@ pub fn answer(
             samples += chunk.rows();
             if samples > SAMPLES_MAX {
                 return Err(QueryError::Invalid(format!(
-                    "the answer has more than {SAMPLES_MAX} samples; narrow the query"
+                    "the response has more than {SAMPLES_MAX} samples; narrow the query"
                 )));
             }
             if !last.as_ref().is_some_and(|last| chunk.continues(last)) {

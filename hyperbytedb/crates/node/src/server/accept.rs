@@ -168,7 +168,7 @@ impl Server {
             };
             if let Err(error) = accepted {
                 // For instance, when the process has run out of file descriptors.
-                tracing::warn!(%error, "connection not accepted");
+                tracing::warn!(%error, "cannot accept connection");
                 self.limit.end_idle();
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
@@ -231,14 +231,14 @@ impl Server {
                 Ok(Ok(Some(stream))) => {
                     let certificate = certificate_of(&stream);
                     if certificate.is_some() {
-                        tracing::debug!("a client showed a certificate that is believed");
+                        tracing::debug!("client presented a trusted certificate");
                     }
                     let stream = Box::new(stream);
                     serving.serve(stream, service, activity, certificate).await;
                 }
                 Ok(Ok(None)) => {}
-                Ok(Err(error)) => tracing::debug!(%error, "no TLS connection"),
-                Err(_elapsed) => tracing::debug!("a TLS handshake took too long"),
+                Ok(Err(error)) => tracing::debug!(%error, "TLS handshake failed"),
+                Err(_elapsed) => tracing::debug!("TLS handshake timed out"),
             }
         }
     }

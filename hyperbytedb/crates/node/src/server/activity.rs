@@ -22,7 +22,7 @@ pub enum Reason {
     /// The head of a request was not completed in time.
     Head,
     Idle,
-    /// The client does not read its answer.
+    /// The client does not read its response.
     Reader,
 }
 

@@ -14,8 +14,7 @@ use super::metrics;
 
 /// The time to wait for idle connections to close before more of them are asked.
 const PATIENCE: Duration = Duration::from_millis(100);
-/// The share of connections that are asked to close at once, as 1 / `SHARE`. This avoids a scan of all connections for
-/// each new one.
+/// One in this many connections is asked to close at once. This avoids a scan of all connections for each new one.
 const SHARE: usize = 256;
 
 /// Permits for connections.

@@ -54,7 +54,7 @@ impl UnixSocket {
 impl Drop for UnixSocket {
     fn drop(&mut self) {
         if let Err(error) = fs::remove_file(&self.path) {
-            tracing::warn!(%error, path = %self.path.display(), "unix socket not removed");
+            tracing::warn!(%error, path = %self.path.display(), "cannot remove the unix socket");
         }
     }
 }

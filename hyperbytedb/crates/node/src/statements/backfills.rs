@@ -117,7 +117,7 @@ pub fn range(
         .map_err(|error| QueryError::Invalid(error.to_string()))?;
     if let Some(rest) = rest {
         return Err(QueryError::Invalid(format!(
-            "BACKFILL takes only conditions on time, such as time >= now() - 30d, not {rest}"
+            "BACKFILL accepts only conditions on time, such as time >= now() - 30d, not {rest}"
         )));
     }
     let to_ns = match times.has_max {
@@ -126,7 +126,7 @@ pub fn range(
     };
     if times.has_min && times.min >= to_ns {
         return Err(QueryError::Invalid(
-            "BACKFILL computes the past, and these times contain none of it".to_string(),
+            "the time range of BACKFILL is empty or entirely in the future".to_string(),
         ));
     }
     Ok(BackfillRange {
@@ -135,7 +135,7 @@ pub fn range(
     })
 }
 
-/// Makes a step of a backfill.
+/// Applies a step of a backfill.
 ///
 /// # Errors
 /// When the schema refuses it, or the cluster cannot agree on it now.
@@ -256,7 +256,7 @@ mod tests {
         assert_eq!(future, times(Some(NOW - 99_999), NOW));
         for (condition, select, told) in [
             ("WHERE host = 'a'", "mean(v)", "only conditions on time"),
-            ("WHERE time > now()", "mean(v)", "contain none of it"),
+            ("WHERE time > now()", "mean(v)", "entirely in the future"),
             ("", "v", "nothing to backfill"),
         ] {
             let error = asked(condition, select).unwrap_err();

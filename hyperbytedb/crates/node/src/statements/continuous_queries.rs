@@ -40,7 +40,7 @@ pub fn create(
         complete_names(&mut create.select, &database, None, schema)?;
         check_policies(&mut create.select, schema)?;
         check_target(&mut create.select, schema, now)?;
-        // Not part of the query: who creates it anew from its text does not compute the past again.
+        // Not stored, so that recreating the query from its text does not repeat the backfill.
         create.backfill = None;
         Ok(create)
     })?;
@@ -71,7 +71,7 @@ pub fn create(
     backfills::change(&database, &name, step, changes)
 }
 
-/// Creating the same query again succeeds and changes nothing, which would leave one of a dropped user failing.
+/// Recreating an identical query is a no-op, so a query whose owner was dropped would keep failing.
 fn check_owner_exists(
     schema: &Schema,
     database: &str,
@@ -87,7 +87,7 @@ fn check_owner_exists(
         // Without authentication, owners do not matter.
         Some(owner) if identity.name().is_some() && schema.user(owner).is_err() => {
             Err(QueryError::Invalid(format!(
-                "continuous query already exists, and fails because its creator {owner:?} was dropped: drop it first"
+                "continuous query already exists, but fails because its creator {owner:?} was dropped: drop it first"
             )))
         }
         _ => Ok(()),

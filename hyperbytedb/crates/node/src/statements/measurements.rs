@@ -63,7 +63,7 @@ pub fn check_writable_type(
             if field.data_type == DataType::Unsigned && !accepts_unsigned =>
         {
             Err(QueryError::Invalid(format!(
-                "no client could write to field {:?} any more: unsigned integers are refused unless write.unsigned_integers = true",
+                "field {:?} would become unwritable: unsigned integers are rejected unless write.unsigned_integers = true",
                 field.name
             )))
         }
@@ -80,7 +80,7 @@ fn alter_field(
 ) -> Result<CastReport, QueryError> {
     let (name, type_name) = (&field.name, field.data_type.name());
     let field_type = FieldType::named(type_name)
-        .ok_or_else(|| QueryError::Invalid(format!("no field has the type {type_name}")))?;
+        .ok_or_else(|| QueryError::Invalid(format!("{type_name} is not a field type")))?;
     changes.check_whole()?;
     let began = Instant::now();
     let tables = changes.look(|schema| {
@@ -105,7 +105,7 @@ fn alter_field(
         let examples: Vec<String> = report.examples.iter().map(describe).collect();
         return Err(QueryError::Invalid(format!(
             "the type {field_type} would change {} and hide {} of the values of field {name:?}, such as {}; add FORCE \
-             to accept that: the values stay stored as they are",
+             to accept this (the stored values are not modified)",
             report.changed,
             report.hidden,
             examples.join(", ")
@@ -140,11 +140,11 @@ fn drop_fields(
 ) -> Result<(), QueryError> {
     if fields.len() > FIELDS_MAX {
         return Err(QueryError::Invalid(format!(
-            "{} fields: drop at most {FIELDS_MAX} in one statement",
+            "too many fields ({}): drop at most {FIELDS_MAX} in one statement",
             fields.len()
         )));
     }
-    // A name with a typing error would otherwise seem to be dropped.
+    // Otherwise, dropping a misspelled field would appear to succeed.
     changes.look(|schema| has_fields(schema, (database, measurement), fields))?;
     Ok(changes.make(&Change::DropFields {
         database: database.to_string(),

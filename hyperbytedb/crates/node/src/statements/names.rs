@@ -38,7 +38,7 @@ pub fn check_measurement_name(name: &str) -> Result<(), QueryError> {
     }
     Err(QueryError::Invalid(
         "invalid name: line protocol cannot write to it; a measurement's name must not be empty, begin with #, \
-         end with a backslash, or contain control characters, and has at most 64 KiB"
+         end with a backslash, or contain control characters, and is limited to 64 KiB"
             .to_string(),
     ))
 }
@@ -124,8 +124,8 @@ pub fn check_policies(select: &mut SelectStatement, schema: &Schema) -> Result<(
     error.map_or(Ok(()), Err)
 }
 
-/// Checks that a fully qualified `SELECT … INTO` does not write to an old name. Whoever moves a measurement aside and
-/// fills its name anew would otherwise overwrite the original.
+/// Checks that a fully qualified `SELECT … INTO` does not write to an old name. Otherwise, renaming a measurement and
+/// then refilling its old name would overwrite the original.
 ///
 /// # Errors
 /// When writes to the target are forwarded.
@@ -148,7 +148,7 @@ pub fn check_target(
             }
         {
             return Err(QueryError::Invalid(format!(
-                "measurement {old:?} was renamed to {new:?}: write into that, or free the old name with \
+                "measurement {old:?} was renamed to {new:?}: write to the new name, or free the old name with \
                  DROP MEASUREMENT {}",
                 quote_ident(old)
             )));

@@ -265,7 +265,7 @@ fn scopes_of(sources: &[Source]) -> Result<Vec<Scope>, QueryError> {
     for source in sources {
         let Source::Measurement(measurement) = source else {
             return Err(QueryError::Invalid(
-                "subqueries cannot be deleted from".to_string(),
+                "cannot delete from a subquery".to_string(),
             ));
         };
         let scope = match &measurement.name {
@@ -373,7 +373,7 @@ fn predicate_within(
         Expr::Binary { op, lhs, rhs } if matches!(op, BinaryOp::And | BinaryOp::Or) => {
             let Some(levels) = levels.checked_sub(1) else {
                 return Err(Refused::Other(QueryError::Invalid(format!(
-                    "the condition has more than {LEVELS_MAX} levels of AND and OR inside of one another"
+                    "the condition has more than {LEVELS_MAX} levels of nested AND and OR"
                 ))));
             };
             let side = |side: &Expr| predicate_within(side, is_field, levels);

@@ -40,8 +40,8 @@ fn check_count(database: Option<&Database>) -> Result<(), QueryError> {
     match database {
         Some(database) if database.subscriptions.len() >= SUBSCRIPTIONS_MAX => {
             Err(QueryError::Invalid(format!(
-                "database {:?} has reached the limit of {SUBSCRIPTIONS_MAX} subscriptions: drop some, or give one several \
-             destinations",
+                "database {:?} has reached the limit of {SUBSCRIPTIONS_MAX} subscriptions: drop some, or use one \
+                 subscription with several destinations",
                 database.name
             )))
         }

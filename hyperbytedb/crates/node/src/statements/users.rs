@@ -20,8 +20,7 @@ pub fn create(create: &CreateUser, engine: &Engine, changes: &Changes) -> Result
         return Err(QueryError::Invalid("username required".to_string()));
     }
     if create.is_hash && !auth::is_hash(&create.password) {
-        let message =
-            "the hash of a password must be of bcrypt ($2a$10$…) or Argon2id ($argon2id$…)";
+        let message = "a password hash must be bcrypt ($2a$10$…) or Argon2id ($argon2id$…)";
         return Err(QueryError::Invalid(message.to_string()));
     }
     let existing = engine.with_schema(|schema| schema.user(&create.name).cloned());
@@ -108,7 +107,7 @@ pub fn drop_warning(user: &str, engine: &Engine) -> Option<String> {
     });
     (!queries.is_empty()).then(|| {
         format!(
-            "these continuous queries run as user {user:?} and fail from now on; drop them and create them again \
+            "these continuous queries run as user {user:?} and will now fail; drop and recreate them \
              as another user: {}",
             queries.join(", ")
         )

@@ -19,7 +19,7 @@ use tokio::sync::Notify;
 const PAGE_BYTES_MAX: usize = 1 << 20;
 /// A full backlog has at least this many pages, so that it does not drop too much at once.
 const PAGES_MIN: usize = 8;
-/// A page takes writes for this long. It is the precision of the age limit.
+/// A page accepts writes for this long. It is the precision of the age limit.
 const PAGE_SPAN: Duration = Duration::from_secs(1);
 /// The memory of a page besides its lines, which counts towards the limit.
 const PAGE_OVERHEAD_BYTES: usize = 256;

@@ -78,7 +78,7 @@ impl Destination {
         let timeout = self.timeout;
         let status = tokio::time::timeout(timeout, self.send_request(request)).await;
         let status = status
-            .unwrap_or_else(|_| Err("no answer in time".to_string()))
+            .unwrap_or_else(|_| Err("the request timed out".to_string()))
             .map_err(Failure::Temporary)?;
         match status {
             status if status.is_success() => Ok(()),

@@ -206,12 +206,12 @@ async fn deliver(
                 );
             }
             Err(Failure::Temporary(reason)) => {
-                // The chunk would keep its page in memory during the pause.
+                // The chunk would keep its page in memory during the backoff.
                 drop(chunk);
                 counters.failures.add(1);
                 tracing::debug!(
                     destination = destination.name(),
-                    "points of a subscription wait: {reason}"
+                    "delivery to subscriber failed, will retry: {reason}"
                 );
                 cursor.expire(age_max, Instant::now());
                 let expired =

@@ -87,8 +87,8 @@ impl Statements {
                     format!("expected {expected} at {position}"),
                 )
             }
-            ParseError::At { position, .. } => ("refused at a place", format!("at {position}")),
-            ParseError::Unplaced(_) => ("refused", String::new()),
+            ParseError::At { position, .. } => ("parse error", format!("at {position}")),
+            ParseError::Unplaced(_) => ("parse error without position", String::new()),
             ParseError::ConditionInSelect { position, .. } => {
                 ("condition in SELECT", format!("at {position}"))
             }

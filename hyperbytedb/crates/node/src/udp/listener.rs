@@ -167,7 +167,7 @@ impl Receiver {
         counters.points_dropped.add(decoded.dropped.points as u64);
         if let Some(text) = decoded.error_text() {
             counters.parse_failed.add(decoded.failed_lines as u64);
-            tracing::debug!(error = text, "UDP: lines left out");
+            tracing::debug!(error = text, "UDP: invalid lines skipped");
         }
         self.collected.add(decoded.batch);
         self.collected_bytes += datagram.len();
@@ -231,7 +231,7 @@ struct Writer {
     changes: Changes,
     write: WriteService,
     statistics: Arc<Statistics>,
-    /// The database is believed to exist.
+    /// The database is assumed to exist.
     ready: bool,
 }
 

@@ -14,7 +14,7 @@ pub struct Destination {
 }
 
 impl Destination {
-    /// A destination whose names mean whatever they denote when the points are stored.
+    /// A destination whose names are resolved when the points are stored.
     #[must_use]
     pub fn new(database: String, policy: Option<String>, old_names: OldNames) -> Self {
         Self {
@@ -53,7 +53,7 @@ impl Destination {
         let target = schema.write_target(&self.database, now_ns);
         let current = target.map_or(self.database.as_str(), |database| &database.name);
         if !identity.writes(current) {
-            // The refusal must not reveal the new name.
+            // The error must not reveal the new name.
             may_write(&identity, &self.database)?;
             may_write(&identity, current)?;
         }

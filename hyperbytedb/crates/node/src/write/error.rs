@@ -16,8 +16,8 @@ pub enum WriteError {
     #[error("{0}")]
     Precision(#[from] InvalidPrecision),
     #[error(
-        "database {old:?} was renamed to {new:?}: write into that, or free the old name with DROP DATABASE and \
-         create it anew"
+        "database {old:?} was renamed to {new:?}: write to the new name, or free the old name with DROP DATABASE and \
+         create it again"
     )]
     OldName { old: String, new: String },
     #[error("invalid consistency level")]
@@ -33,7 +33,9 @@ pub enum WriteError {
         dropped: usize,
         refused: usize,
     },
-    #[error("a request may hold {0} points (server.max_points_per_request); send it in parts")]
+    #[error(
+        "the request has more than {0} points (server.max_points_per_request); send smaller batches"
+    )]
     TooManyPoints(usize),
     #[error("{0}")]
     Storage(#[from] StorageError),

@@ -196,7 +196,7 @@ impl Shared {
         let now_ns = self.engine.now_ns();
         self.engine.with_schema(|schema| {
             destination.authorize(identity, schema, now_ns)?;
-            // A migration means the names that it gives.
+            // Imports and migrations use their names literally, without forwarding.
             let forwarding = destination.forwarding(schema, now_ns);
             Ok(forwarding
                 .filter(|_| origin != Origin::Imported && destination.options.migrated.is_none()))

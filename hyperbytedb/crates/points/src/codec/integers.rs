@@ -123,7 +123,7 @@ pub(super) fn read_integers(reader: &mut Reader<'_>, count: usize) -> Result<Vec
             Ok(values)
         }
         found => Err(CodecError::Unknown {
-            what: "form of integers",
+            what: "integer encoding",
             found,
         }),
     }

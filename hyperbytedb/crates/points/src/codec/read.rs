@@ -26,7 +26,7 @@ pub(super) fn read_table(reader: &mut Reader<'_>) -> Result<Table, CodecError> {
 fn read_times(reader: &mut Reader<'_>, rows: usize) -> Result<Vec<i64>, CodecError> {
     let found = reader.byte()?;
     let unit = *UNITS.get(usize::from(found)).ok_or(CodecError::Unknown {
-        what: "unit of time",
+        what: "time unit",
         found,
     })?;
     let mut times = reader.integers(rows)?;
@@ -49,7 +49,7 @@ fn read_series(reader: &mut Reader<'_>) -> Result<Vec<TagSet>, CodecError> {
             let mark = reader.byte()?;
             if mark > 2 {
                 return Err(CodecError::Unknown {
-                    what: "tag mark",
+                    what: "tag marker",
                     found: mark,
                 });
             }
@@ -93,7 +93,7 @@ fn read_places(
         4 => reader.array::<4>(rows)?.map(u32::from_le_bytes).collect(),
         found => {
             return Err(CodecError::Unknown {
-                what: "form of places",
+                what: "series index encoding",
                 found,
             });
         }
@@ -124,7 +124,7 @@ fn read_column(reader: &mut Reader<'_>, rows: usize) -> Result<FieldColumn, Code
         1 => Some(reader.bits(rows)?),
         found => {
             return Err(CodecError::Unknown {
-                what: "presence",
+                what: "presence marker",
                 found,
             });
         }
@@ -169,7 +169,7 @@ fn read_floats(reader: &mut Reader<'_>, rows: usize) -> Result<Vec<f64>, CodecEr
             .map(|&value| value as f64)
             .collect()),
         found => Err(CodecError::Unknown {
-            what: "form of floats",
+            what: "float encoding",
             found,
         }),
     }

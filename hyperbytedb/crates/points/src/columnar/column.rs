@@ -23,7 +23,7 @@ pub fn read_column(mut reader: Reader<'_>, unsigned: bool) -> Result<Column> {
     };
     match column.0 {
         Values::Unsigned(_) if !unsigned => Err(ColumnarError::new(
-            "unsigned integers are not taken (write.unsigned_integers)",
+            "unsigned integers are disabled (write.unsigned_integers)",
         )),
         _ => Ok(column),
     }
@@ -55,7 +55,8 @@ fn kind_of(mut reader: Reader<'_>, length: usize) -> Result<FieldType> {
                 _ => FieldType::Unsigned,
             },
             Some(kind) => {
-                let message = format!("row {row} is of type {own}, those before of type {kind}");
+                let message =
+                    format!("row {row} has type {own}, but earlier rows have type {kind}");
                 return Err(ColumnarError::new(message));
             }
         });
@@ -84,7 +85,9 @@ fn push(values: &mut Values, item: Item<'_>) -> Result<()> {
         (Values::Unsigned(values), Item::Unsigned(value)) => values.push(value),
         (Values::Unsigned(values), Item::Integer(value)) => {
             let unsigned = u64::try_from(value);
-            values.push(unsigned.map_err(|_| ColumnarError::new("a negative value"))?);
+            values.push(
+                unsigned.map_err(|_| ColumnarError::new("negative value in an unsigned column"))?,
+            );
         }
         (Values::Boolean(values), Item::Boolean(value)) => values.push(value),
         (Values::String(values), Item::Text(value)) => push_text(values, value)?,
@@ -99,16 +102,16 @@ fn push_text(values: &mut Strings, value: &str) -> Result<()> {
             values.push(value.as_bytes());
             Ok(())
         }
-        false => Err(ColumnarError::new("its texts are above 2 GiB")),
+        false => Err(ColumnarError::new("the strings of the column exceed 2 GiB")),
     }
 }
 
-/// Line protocol has no other numbers either.
+/// Rejects NaN and infinity, as line protocol does.
 fn finite(value: f64) -> Result<f64> {
     match value.is_finite() {
         true => Ok(value),
         false => Err(ColumnarError::new(format!(
-            "{value} is no number that can be stored"
+            "{value} is not a finite number"
         ))),
     }
 }
@@ -124,11 +127,11 @@ fn read_typed(mut reader: Reader<'_>, keys: usize) -> Result<Column> {
                 Item::Bytes(bits) => valid = Some(bits),
                 other => return Err(other.unexpected("bytes").within("valid")),
             },
-            other => return Err(ColumnarError::new(format!("an unknown key {other:?}"))),
+            other => return Err(ColumnarError::new(format!("unknown key {other:?}"))),
         }
     }
     let (Some(kind), Some(mut data)) = (kind, data) else {
-        return Err(ColumnarError::new("type and data are wanted"));
+        return Err(ColumnarError::new("the keys type and data are required"));
     };
     let packed = data.clone();
     let (mut values, mut present) = match data.item()? {
@@ -176,7 +179,7 @@ fn kind_named(name: &str) -> Result<FieldType> {
         "bool" => FieldType::Boolean,
         "str" => FieldType::String,
         other => {
-            let message = format!("{other:?} is no type: f64, i64, u64, bool or str is wanted");
+            let message = format!("unknown type {other:?}: expected f64, i64, u64, bool or str");
             return Err(ColumnarError::new(message).within("type"));
         }
     })
@@ -190,7 +193,7 @@ fn unpack(bytes: &[u8], kind: FieldType) -> Result<Values> {
         FieldType::Unsigned => Values::Unsigned(numbers(bytes)?.map(u64::from_le_bytes).collect()),
         FieldType::Boolean => Values::Boolean(bytes.iter().map(|byte| *byte != 0).collect()),
         FieldType::String => {
-            let message = "texts come as an array, not as bytes";
+            let message = "strings must be sent as an array, not as bytes";
             return Err(ColumnarError::new(message).within("data"));
         }
     })
@@ -201,7 +204,7 @@ fn numbers(bytes: &[u8]) -> Result<impl Iterator<Item = [u8; 8]>> {
     match rest.is_empty() {
         true => Ok(numbers.iter().copied()),
         false => {
-            let message = format!("{} bytes are no whole number of values", bytes.len());
+            let message = format!("length of {} bytes is not a multiple of 8", bytes.len());
             Err(ColumnarError::new(message))
         }
     }

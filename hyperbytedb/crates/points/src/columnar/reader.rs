@@ -29,12 +29,12 @@ impl Item<'_> {
             Item::Boolean(_) => "a boolean",
             Item::Integer(_) | Item::Unsigned(_) => "an integer",
             Item::Float(_) => "a float",
-            Item::Text(_) => "a text",
+            Item::Text(_) => "a string",
             Item::Bytes(_) => "bytes",
             Item::Array(_) => "an array",
             Item::Map(_) => "a map",
         };
-        ColumnarError::new(format!("{found}, {wanted} is wanted"))
+        ColumnarError::new(format!("expected {wanted}, got {found}"))
     }
 }
 
@@ -45,7 +45,7 @@ pub struct Reader<'a> {
 }
 
 fn ends_early() -> ColumnarError {
-    ColumnarError::new("it ends too early")
+    ColumnarError::new("unexpected end of input")
 }
 
 impl<'a> Reader<'a> {
@@ -78,7 +78,7 @@ impl<'a> Reader<'a> {
         Ok(taken.fold(0, |length, byte| length << 8 | usize::from(*byte)))
     }
 
-    /// Refuses a number of parts that cannot fit into the body, since each takes at least a byte.
+    /// Rejects an element count that cannot fit into the body, since each takes at least a byte.
     fn parts(&self, count: usize, of_each: usize) -> Result<usize> {
         match count.checked_mul(of_each) {
             Some(bytes) if bytes <= self.bytes.len() => Ok(count),
@@ -89,7 +89,7 @@ impl<'a> Reader<'a> {
     fn text(&mut self, length: usize) -> Result<Item<'a>> {
         let text = std::str::from_utf8(self.take(length)?);
         text.map(Item::Text)
-            .map_err(|_| ColumnarError::new("a text that is not UTF-8"))
+            .map_err(|_| ColumnarError::new("string is not valid UTF-8"))
     }
 
     /// The next item.
@@ -136,7 +136,7 @@ impl<'a> Reader<'a> {
             }
             0xe0..=0xff => Item::Integer(i64::from(marker.cast_signed())),
             0xc1 | 0xc7..=0xc9 | 0xd4..=0xd8 => {
-                let message = format!("a value of the kind {marker:#04x}, which has no place here");
+                let message = format!("unsupported MessagePack type {marker:#04x}");
                 return Err(ColumnarError::new(message));
             }
         })
@@ -145,18 +145,18 @@ impl<'a> Reader<'a> {
     /// Reads a text.
     ///
     /// # Errors
-    /// When the next item is no text.
+    /// When the next item is not a string.
     pub fn text_item(&mut self) -> Result<&'a str> {
         match self.item()? {
             Item::Text(text) => Ok(text),
-            other => Err(other.unexpected("a text")),
+            other => Err(other.unexpected("a string")),
         }
     }
 
     /// Reads the beginning of a map, and returns its number of keys.
     ///
     /// # Errors
-    /// When the next item is no map.
+    /// When the next item is not a map.
     pub fn map(&mut self) -> Result<usize> {
         match self.item()? {
             Item::Map(length) => Ok(length),
@@ -184,9 +184,7 @@ impl<'a> Reader<'a> {
                 _ => continue,
             };
             if open.len() > DEPTH_MAX {
-                return Err(ColumnarError::new(
-                    "maps and arrays too deep in one another",
-                ));
+                return Err(ColumnarError::new("maps and arrays are nested too deeply"));
             }
             open.push(parts);
         }

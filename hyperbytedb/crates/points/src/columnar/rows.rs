@@ -12,7 +12,7 @@ use crate::line_protocol::{
 /// its type, as in `{"Float": 0.5}`.
 ///
 /// # Errors
-/// When the body is malformed or has too many rows; none of it counts then.
+/// When the body is malformed or has too many rows; the whole body is then rejected.
 pub fn decode_rows(body: &[u8], options: &ColumnarOptions, aliases: Aliases<'_>) -> Result<Batch> {
     let mut reader = Reader::new(body);
     let mut lines = Vec::new();
@@ -30,7 +30,7 @@ pub fn decode_rows(body: &[u8], options: &ColumnarOptions, aliases: Aliases<'_>)
         other => return Err(other.unexpected("an array of points")),
     }
     if reader.rest() > 0 {
-        return Err(ColumnarError::new("bytes follow its end"));
+        return Err(ColumnarError::new("trailing bytes after the body"));
     }
     let decoded = decode_with_aliases(
         &lines,
@@ -72,7 +72,8 @@ fn write_point(
                 Item::Nil => {}
                 Item::Integer(units) => {
                     let nanoseconds = units.checked_mul(options.precision.nanoseconds());
-                    let outside = || ColumnarError::new(format!("{units} is outside of all times"));
+                    let outside =
+                        || ColumnarError::new(format!("timestamp {units} is out of range"));
                     time = Some(nanoseconds.ok_or_else(outside)?);
                 }
                 other => return Err(other.unexpected("an integer")),

@@ -37,11 +37,11 @@ pub fn read(reader: &mut Reader<'_>, keys: usize, options: &ColumnarOptions) -> 
             "fields" => parts.fields = Some(value),
             "values" => parts.values = Some(value),
             "timestamps" => parts.timestamps = Some(value),
-            other => return Err(ColumnarError::new(format!("an unknown key {other:?}"))),
+            other => return Err(ColumnarError::new(format!("unknown key {other:?}"))),
         }
     }
     let measurement = parts.measurement.filter(|name| !name.is_empty());
-    let measurement = measurement.ok_or_else(|| ColumnarError::new("no measurement"))?;
+    let measurement = measurement.ok_or_else(|| ColumnarError::new("missing measurement"))?;
     let fields = read_fields(&parts, options)?;
     let rows = fields.first().map_or(0, |field| field.values.len());
     let times = match &parts.timestamps {
@@ -75,7 +75,7 @@ fn read_fields(parts: &Parts<'_>, options: &ColumnarOptions) -> Result<Vec<Field
         let column = read_column(reader, options.unsigned).and_then(|(values, present)| {
             check_name(name, "a field")?;
             if !names.insert(name.to_owned()) {
-                return Err(ColumnarError::new("it is there twice"));
+                return Err(ColumnarError::new("duplicate field"));
             }
             if let Some(first) = fields.first() {
                 same_length(first.values.len(), values.len())?;
@@ -101,7 +101,7 @@ fn read_fields(parts: &Parts<'_>, options: &ColumnarOptions) -> Result<Vec<Field
         }
         (None, Some(name), Some(values)) => add(name, values.clone(), "values".to_string())?,
         _ => {
-            let message = "either fields, or field and values, are wanted";
+            let message = "expected either fields, or field and values";
             return Err(ColumnarError::new(message));
         }
     }
@@ -116,7 +116,7 @@ fn read_fields(parts: &Parts<'_>, options: &ColumnarOptions) -> Result<Vec<Field
     }
 }
 
-/// Refuses rows without any field.
+/// Rejects rows without any field.
 fn without_empty_rows(fields: Vec<FieldColumn>) -> Result<Vec<FieldColumn>> {
     let rows = fields.first().map_or(0, |field| field.values.len());
     if fields.iter().all(|field| field.present.is_some())
@@ -145,7 +145,7 @@ fn read_tags(parts: &Parts<'_>, rows: usize) -> Result<Vec<(String, Tag)>> {
     tags.sort_by(|a, b| a.0.cmp(&b.0));
     match tags.windows(2).find(|pair| pair[0].0 == pair[1].0) {
         Some(pair) => {
-            let message = format!("the tag {:?} is there twice", pair[0].0);
+            let message = format!("duplicate tag {:?}", pair[0].0);
             Err(ColumnarError::new(message))
         }
         None => Ok(tags),
@@ -154,9 +154,9 @@ fn read_tags(parts: &Parts<'_>, rows: usize) -> Result<Vec<(String, Tag)>> {
 
 fn check_name(name: &str, what: &str) -> Result<()> {
     match name {
-        "" => Err(ColumnarError::new(format!("{what} without a name"))),
+        "" => Err(ColumnarError::new(format!("{what} name cannot be empty"))),
         "time" => {
-            let message = format!("{what} cannot be called time; times are in timestamps");
+            let message = format!("{what} cannot be called time; send times in timestamps");
             Err(ColumnarError::new(message))
         }
         _ => Ok(()),
@@ -169,9 +169,7 @@ fn times_of(reader: Reader<'_>, precision: Precision) -> Result<Vec<i64>> {
         let nanoseconds = time.checked_mul(precision.nanoseconds());
         let within = nanoseconds.filter(|time| (MIN_TIME..=MAX_TIME).contains(time));
         *time = within.ok_or_else(|| {
-            ColumnarError::new(format!(
-                "row {row}: {time} is outside of the times there are"
-            ))
+            ColumnarError::new(format!("row {row}: timestamp {time} is out of range"))
         })?;
     }
     Ok(times)
@@ -193,7 +191,7 @@ pub fn same_length(rows: usize, found: usize) -> Result<()> {
 /// Passes each key of a map to `take`, which reads its value.
 ///
 /// # Errors
-/// The errors of the function, and when the next item is no map.
+/// The errors of the function, and when the next item is not a map.
 pub fn each_of<'a>(
     reader: &mut Reader<'a>,
     mut take: impl FnMut(&'a str, &mut Reader<'a>) -> Result<()>,
@@ -208,7 +206,7 @@ pub fn each_of<'a>(
 /// Passes each item of an array to `take`, and returns the results.
 ///
 /// # Errors
-/// The errors of the function, and when the next item is no array.
+/// The errors of the function, and when the next item is not an array.
 pub fn each<T>(
     reader: &mut Reader<'_>,
     mut take: impl FnMut(Item<'_>) -> Result<T>,

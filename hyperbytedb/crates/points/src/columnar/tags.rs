@@ -27,7 +27,7 @@ pub enum Tag {
 pub fn read_tag(mut reader: Reader<'_>, rows: usize) -> Result<Tag> {
     let begin = reader.clone();
     match reader.item()? {
-        Item::Text("") => Err(ColumnarError::new("an empty value")),
+        Item::Text("") => Err(ColumnarError::new("tag value cannot be empty")),
         Item::Text(value) => Ok(Tag::One(value.to_owned())),
         Item::Array(length) => {
             same_length(rows, length)?;
@@ -37,7 +37,7 @@ pub fn read_tag(mut reader: Reader<'_>, rows: usize) -> Result<Tag> {
         _ => Err(begin
             .clone()
             .item()?
-            .unexpected("a text, an array or a map")),
+            .unexpected("a string, an array or a map")),
     }
 }
 
@@ -63,21 +63,24 @@ fn read_places(mut reader: Reader<'_>, keys: usize, rows: usize) -> Result<Tag> 
                 let mut own = reader.skip()?;
                 values = Some(each(&mut own, |item| match item {
                     Item::Text(value) => Ok(value.to_owned()),
-                    other => Err(other.unexpected("a text")),
+                    other => Err(other.unexpected("a string")),
                 })?);
             }
             "index" => index = Some(integers(reader.skip()?)?),
-            other => return Err(ColumnarError::new(format!("an unknown key {other:?}"))),
+            other => return Err(ColumnarError::new(format!("unknown key {other:?}"))),
         }
     }
     let (Some(values), Some(index)) = (values, index) else {
-        return Err(ColumnarError::new("values and index are wanted"));
+        return Err(ColumnarError::new("the keys values and index are required"));
     };
     same_length(rows, index.len())?;
     let place = |(row, place): (usize, i64)| {
         let found = usize::try_from(place).ok().filter(|at| *at < values.len());
         found.map(|at| at as u32).ok_or_else(|| {
-            let message = format!("row {row}: {place} is no place in {} values", values.len());
+            let message = format!(
+                "row {row}: index {place} is out of range for {} values",
+                values.len()
+            );
             ColumnarError::new(message).within("index")
         })
     };

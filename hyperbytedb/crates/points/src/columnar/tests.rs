@@ -224,24 +224,27 @@ fn what_is_wrong_is_told_with_its_place() {
                 field(Value::Array(vec![Value::Integer(1), text("x")])),
                 integers(&[1, 2]),
             ),
-            "fields[\"v\"]: row 1 is of type string, those before of type integer",
+            "fields[\"v\"]: row 1 has type string, but earlier rows have type integer",
         ),
         (
             table(
                 field(Value::Array(vec![Value::Float(f64::NAN)])),
                 integers(&[1]),
             ),
-            "fields[\"v\"][0]: NaN is no number that can be stored",
+            "fields[\"v\"][0]: NaN is not a finite number",
         ),
         (
             table(Value::Map(vec![("time", integers(&[1]))]), integers(&[1])),
-            "fields[\"time\"]: a field cannot be called time; times are in timestamps",
+            "fields[\"time\"]: a field cannot be called time; send times in timestamps",
         ),
         (
             table(field(Value::Array(vec![Value::Nil])), integers(&[1])),
             "no field with a value",
         ),
-        (Value::Integer(1), "an integer, a map of columns is wanted"),
+        (
+            Value::Integer(1),
+            "expected a map of columns, got an integer",
+        ),
         (
             Value::Map(vec![("measurement", text("m"))]),
             "either fields",

@@ -119,7 +119,7 @@ impl TableBuilder {
         })
     }
 
-    /// Brings the index up to date with the columns added since.
+    /// Adds the new columns to the index.
     fn index_columns(&mut self, hasher: &RandomState) {
         for at in self.index.len()..self.columns.len() {
             let columns = &self.columns;

@@ -15,7 +15,7 @@ use super::time::scan_time;
 use super::{LineError, MAX_KEY_LENGTH, Precision, Reason};
 use crate::batch::{Batch, Table, TagSet};
 
-/// The maximum number of refused lines that are reported individually; further ones are only counted.
+/// The maximum number of rejected lines that are reported individually; further ones are only counted.
 pub const MAX_ERRORS: usize = 1000;
 
 /// The options for reading a body.
@@ -24,11 +24,11 @@ pub struct DecodeOptions {
     /// The unit of the timestamps.
     pub precision: Precision,
     /// The time of points without a timestamp, in nanoseconds since 1970. It is
-    /// cut to whole units of `precision`.
+    /// truncated to whole units of `precision`.
     pub default_time_ns: i64,
     /// Decoding stops at the first point beyond this number.
     pub max_points: usize,
-    /// Whether `1u` is an unsigned integer. InfluxDB 1.x as distributed refuses
+    /// Whether `1u` is an unsigned integer. InfluxDB 1.x as distributed rejects
     /// it as `invalid number`.
     pub unsigned: bool,
 }
@@ -72,7 +72,7 @@ impl Decoded {
     }
 }
 
-/// Points that are refused for their contents.
+/// Points that are rejected for their contents.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Dropped {
     pub points: usize,
@@ -81,7 +81,7 @@ pub struct Dropped {
     pub reason: Option<String>,
 }
 
-/// Decodes a body of line protocol. A refused line does not affect the others.
+/// Decodes a body of line protocol. A rejected line does not affect the others.
 ///
 /// Memory is bounded by a small multiple of the body's length and about half a
 /// kilobyte for each distinct measurement.
@@ -108,7 +108,7 @@ pub fn decode_with_aliases(body: &[u8], options: &DecodeOptions, aliases: Aliase
         // Unbalanced quotes let a line run on to the end of the body.
         let line = &body[start..end];
         let line = line.strip_suffix(b"\n").unwrap_or(line);
-        // Windows ends lines so.
+        // Accept Windows line endings.
         let line = line.strip_suffix(b"\r").unwrap_or(line);
         if line.is_empty() {
             continue;
@@ -142,7 +142,7 @@ struct Decoder<'a> {
     /// The tables by measurement.
     table_index: HashTable<u32>,
     finished: Vec<Table>,
-    /// The current key, if its place is not known yet.
+    /// The current key, if its location is not known yet.
     key: Key<'a>,
     time_tag: Option<String>,
     time_field: Option<String>,

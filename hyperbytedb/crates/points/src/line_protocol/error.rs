@@ -1,4 +1,4 @@
-//! The reasons for refusing a line, in InfluxDB's words.
+//! The reasons for rejecting a line, in InfluxDB's words.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use thiserror::Error;
 
 use super::{MAX_KEY_LENGTH, MAX_TIME, MIN_TIME};
 
-/// A line that was refused. Prints as `unable to parse '<line>': <reason>`.
+/// A line that was rejected. Prints as `unable to parse '<line>': <reason>`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LineError {
     /// The line without the blanks before it. Invalid UTF-8 is replaced by

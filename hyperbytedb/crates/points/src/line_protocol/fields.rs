@@ -14,7 +14,7 @@ pub(super) struct Field<'a> {
     pub(super) value: Value<'a>,
 }
 
-/// The way to find a field's column.
+/// How to find a field's column.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum FieldKey<'a> {
     /// The column of the same field in the previous row.
@@ -106,7 +106,7 @@ impl<'a> FieldScan<'a> {
         }
     }
 
-    /// InfluxDB's first pass: finds the end of the fields and refuses invalid ones.
+    /// InfluxDB's first pass: finds the end of the fields and rejects invalid ones.
     fn check(&self, start: usize) -> Result<usize, Reason> {
         let line = self.line;
         let mut at = start;

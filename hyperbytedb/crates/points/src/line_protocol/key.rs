@@ -21,7 +21,7 @@ pub(super) struct Key<'a> {
 }
 
 /// Splits `key`, the text before the first unescaped space. `complete` is false if there was no such space: the line
-/// ends too early then, and the reason for refusing it depends on where.
+/// ends too early then, and the reason for rejecting it depends on where.
 pub(super) fn split_key<'a>(
     key: &'a [u8],
     complete: bool,

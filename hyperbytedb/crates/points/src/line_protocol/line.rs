@@ -21,7 +21,7 @@ pub(super) fn line_end(body: &[u8], start: usize) -> usize {
     quoted_line_end(body, start)
 }
 
-/// Whether a text that ends with a newline ends with a line: in a quoted field value lines go on.
+/// Returns true if the text contains a complete line. A newline in a quoted field value does not end a line.
 pub fn is_whole(text: &[u8]) -> bool {
     line_end(text, 0) < text.len()
 }

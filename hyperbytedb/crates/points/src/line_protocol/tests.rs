@@ -83,7 +83,7 @@ fn point(body: &str) -> Point {
     points.remove(0)
 }
 
-/// The reason for refusing a body of one line.
+/// The reason for rejecting a body of one line.
 fn refusal(line: &str) -> String {
     let decoded = decode_text(line);
     assert_eq!(decoded.failed_lines, 1, "{line}");

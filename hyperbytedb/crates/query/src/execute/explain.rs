@@ -51,7 +51,7 @@ pub fn explain(
         lines.extend(scan.lines(analyze));
     }
     if lines.is_empty() {
-        lines.push("nothing is read".to_owned());
+        lines.push("no scans".to_owned());
     }
     if analyze {
         lines.push(format!(
@@ -60,7 +60,7 @@ pub fn explain(
             context.scan_budget.bytes()
         ));
         lines.push(format!(
-            "result: {rows} rows in {series} series, planned in {planned:.1?}, all after {:.1?}",
+            "result: {rows} rows in {series} series, planned in {planned:.1?}, total time {:.1?}",
             began.elapsed()
         ));
     }
@@ -159,15 +159,22 @@ impl Recorded {
         if !scan.dimensions.is_empty() {
             line(format!("group by: {}", scan.dimensions.join(", ")));
         }
-        let order = if scan.descending { "falling" } else { "rising" };
-        line(format!("output: {}, {order} in time", output(&scan.output)));
+        let order = if scan.descending {
+            "descending"
+        } else {
+            "ascending"
+        };
+        line(format!(
+            "output: {}, ordered by time {order}",
+            output(&scan.output)
+        ));
         match &self.plan {
-            None => line("nothing is stored under this name".to_owned()),
+            None => line("measurement not found".to_owned()),
             Some(plan) => {
                 line(format!("executor: {} ({})", plan.executor, plan.reason));
                 line(format!("series: {} of {}", plan.series, plan.series_all));
                 line(format!(
-                    "sources: {} files of {} bytes, {} runs in memory, about {} rows; merged in {} stretches of time",
+                    "sources: {} files ({} bytes), {} memtable runs, about {} rows, {} merge windows",
                     plan.files, plan.file_bytes, plan.runs, plan.rows, plan.windows
                 ));
                 if let Some(sql) = plan.sql.as_ref().filter(|sql| !sql.is_empty()) {
@@ -178,7 +185,7 @@ impl Recorded {
         if analyze {
             let get = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
             line(format!(
-                "delivered: {} rows in {} batches, {:.1?} in the executor",
+                "returned: {} rows in {} batches, {:.1?} in the executor",
                 get(&self.delivered.rows),
                 get(&self.delivered.batches),
                 Duration::from_nanos(get(&self.delivered.nanos))
@@ -202,15 +209,15 @@ fn output(output: &Output) -> String {
         } => {
             let names = fields.iter().map(|field| &field.name).chain(tags);
             let mut text = format!(
-                "points with {}",
+                "raw points ({})",
                 names.cloned().collect::<Vec<_>>().join(", ")
             );
             if let Some(limit) = limit {
                 // Writing to a string cannot fail.
-                let _infallible = write!(text, ", at most {limit} of a group");
+                let _infallible = write!(text, ", limit {limit} per group");
             }
             if let Some(best) = best {
-                let _infallible = write!(text, ", the {} best of a series", best.count);
+                let _infallible = write!(text, ", top or bottom {} per series", best.count);
             }
             text
         }
@@ -222,7 +229,7 @@ fn output(output: &Output) -> String {
             let mut text = calls.iter().map(call).collect::<Vec<_>>().join(", ");
             if let Some(window) = window {
                 let every = format_duration(window.every);
-                let _infallible = write!(text, " each {every}");
+                let _infallible = write!(text, " per {every}");
             }
             text
         }

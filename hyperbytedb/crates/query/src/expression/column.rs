@@ -68,7 +68,7 @@ impl Column {
             ArrowType::Boolean => Ok(Column::Boolean(data.into())),
             ArrowType::Null => Ok(Column::Null(array.len())),
             other => Err(QueryError::Internal(format!(
-                "a reader delivered a column of type {other}"
+                "scan reader returned a column of unsupported type {other}"
             ))),
         }
     }

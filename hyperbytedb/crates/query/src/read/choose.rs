@@ -100,7 +100,7 @@ impl Reader for ChoosingReader {
         if self.leaves_to_clickhouse(scan, &units) {
             let plan = self.clickhouse.explain(scan, context)?;
             return Ok(plan.map(|plan| ScanPlan {
-                reason: "many points are filtered by their fields",
+                reason: "large scan with a field filter",
                 ..plan
             }));
         }
@@ -109,8 +109,8 @@ impl Reader for ChoosingReader {
             reason: match (self.executor, points) {
                 (Executor::Direct, _) => "query.executor is direct",
                 (Executor::ClickHouse, _) => "the condition is too long for SQL",
-                (_, true) => "points are read as they lie",
-                (_, false) => "sorted rows are reduced where they lie",
+                (_, true) => "raw points are read in storage order",
+                (_, false) => "sorted rows are aggregated in place",
             },
             rows: units.rows,
             ..plan_of(&units.view)

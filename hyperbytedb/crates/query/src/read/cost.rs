@@ -1,4 +1,4 @@
-//! The relative costs by which readers choose how to read. The unit is the time to add one row to an answer.
+//! The relative costs by which readers choose how to read. The unit is the time to add one row to a result.
 
 /// Values that can be aggregated per unit.
 pub const AGGREGATED_VALUES: u64 = 32;

@@ -59,7 +59,7 @@ impl DirectReader {
         ScanUnits::open(&self.engine, scan, None, self.threads_max, budget)
     }
 
-    /// Answers an open scan.
+    /// Executes an open scan.
     pub(super) fn answer(
         &self,
         scan: &Scan,

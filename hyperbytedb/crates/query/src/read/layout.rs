@@ -107,7 +107,7 @@ impl Layout {
             Expr::VarRef { name, cast } => match cast {
                 Some(DataType::Tag) => self.add_tag(name),
                 Some(cast) => self.add_field(name, field_type(*cast, name)?, view),
-                None => return Err(QueryError::Internal(format!("{name} is not resolved"))),
+                None => return Err(QueryError::Internal(format!("unresolved reference {name}"))),
             },
             Expr::Binary { lhs, rhs, .. } => {
                 deeper(|| self.add_references(lhs, view))?;
@@ -160,7 +160,7 @@ pub fn field_type(data_type: DataType, name: &str) -> Result<FieldType, QueryErr
         DataType::String => Ok(FieldType::String),
         DataType::Boolean => Ok(FieldType::Boolean),
         DataType::Tag | DataType::AnyField => Err(QueryError::Internal(format!(
-            "{name} is not resolved to a field"
+            "reference {name} does not resolve to a field"
         ))),
     }
 }

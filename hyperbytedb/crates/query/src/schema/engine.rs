@@ -309,7 +309,7 @@ impl SchemaView for EngineSchema {
     }
 }
 
-/// The wanted tag keys of all selected series.
+/// The matching tag keys of all selected series.
 fn keys_of(selected: &[Selected], is_wanted: &dyn Fn(&str) -> bool) -> BTreeSet<String> {
     let mut keys = BTreeSet::new();
     for one in selected {

@@ -60,7 +60,7 @@ pub enum Node {
 }
 
 impl Node {
-    /// Computes the function from the values of its leaves. Returns at least the first `most` rows if there are as
+    /// Computes the function from the values of its leaves. Returns at least the first `max_rows` rows if there are as
     /// many; buckets after these are not filled.
     pub fn evaluate(
         &self,

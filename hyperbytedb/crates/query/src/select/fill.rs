@@ -35,8 +35,8 @@ fn number_for(value: &Value, data_type: Option<DataType>) -> Value {
     }
 }
 
-/// Adds rows for missing buckets to the values of one group, whose times are bucket starts. Returns the first `most`
-/// rows and does not create any after these. A group without values stays empty.
+/// Adds rows for missing buckets to the values of one group, whose times are bucket starts. Returns the first
+/// `max_rows` rows and does not create any after these. A group without values stays empty.
 ///
 /// # Errors
 /// [`QueryError::Memory`] when there are too many buckets.

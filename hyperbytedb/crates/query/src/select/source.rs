@@ -296,7 +296,7 @@ fn columns_of(
     };
     let columns = origins.iter().zip(types).map(column_of);
     let columns = columns.collect::<Option<Vec<Column>>>();
-    columns.ok_or_else(|| QueryError::Internal("a reader delivered too few columns".to_owned()))
+    columns.ok_or_else(|| QueryError::Internal("scan reader returned too few columns".to_owned()))
 }
 
 /// A tag column with the same value in all rows.
@@ -352,7 +352,7 @@ fn split(
     measurement: &str,
     dimensions: usize,
 ) -> Result<Vec<Block>, QueryError> {
-    let malformed = |what: &str| QueryError::Internal(format!("a reader delivered {what}"));
+    let malformed = |what: &str| QueryError::Internal(format!("scan reader returned {what}"));
     if batch.num_columns() <= dimensions {
         return Err(malformed("too few columns"));
     }
@@ -360,11 +360,11 @@ fn split(
         .iter()
         .map(|column| column.as_string_opt::<i32>())
         .collect::<Option<_>>()
-        .ok_or_else(|| malformed("a dimension that is no string"))?;
+        .ok_or_else(|| malformed("a non-string dimension column"))?;
     let times = batch
         .column(dimensions)
         .as_primitive_opt::<Int64Type>()
-        .ok_or_else(|| malformed("a time that is no integer"))?
+        .ok_or_else(|| malformed("a non-integer time column"))?
         .values()
         .clone();
     let columns: Vec<Column> = batch.columns()[dimensions + 1..]

@@ -284,7 +284,9 @@ fn regrouped<'a>(
         }
         let joined = concat(&of_group).and_then(|joined| {
             budget.release(of_group.iter().map(Block::bytes).sum());
-            let joined = joined.ok_or_else(|| QueryError::Internal("no rows".to_owned()))?;
+            let joined = joined.ok_or_else(|| {
+                QueryError::Internal("cannot regroup a subquery group that has no rows".to_owned())
+            })?;
             let block = if by_series {
                 joined
             } else {

@@ -228,7 +228,7 @@ fn below(levels: usize) -> Result<usize, QueryError> {
     let less = levels.checked_sub(1);
     less.ok_or_else(|| {
         QueryError::Invalid(format!(
-            "the condition has more than {LEVELS_MAX} levels of AND and OR inside of one another"
+            "the condition has more than {LEVELS_MAX} levels of nested AND and OR"
         ))
     })
 }

@@ -13,12 +13,12 @@ fn every_scan_is_named_once() {
     for part in [
         "filter: host::tag = 'a'",
         "group by: host",
-        "max(v) each 10s",
+        "max(v) per 10s",
         "executor: memory",
     ] {
         assert!(text.contains(part), "{part} is not in {text}");
     }
-    assert!(!text.contains("delivered"), "{text}");
+    assert!(!text.contains("returned"), "{text}");
 }
 
 #[test]
@@ -29,7 +29,7 @@ fn analyze_counts_what_the_scans_deliver() {
     let text = run(&memory, &format!("EXPLAIN ANALYZE {select}"));
     assert!(text.contains(r#""columns":["EXPLAIN ANALYZE"]"#), "{text}");
     for part in [
-        format!("delivered: {rows} rows"),
+        format!("returned: {rows} rows"),
         format!("result: {rows} rows in 1 series"),
     ] {
         assert!(text.contains(&part), "{part} is not in {text}");
@@ -44,7 +44,7 @@ fn what_cannot_be_selected_cannot_be_explained() {
         "{text}"
     );
     let text = run(&sample(), "EXPLAIN SELECT v FROM nosuch");
-    assert!(text.contains("nothing is read"), "{text}");
+    assert!(text.contains("no scans"), "{text}");
 }
 
 #[test]

@@ -406,7 +406,7 @@ impl Reader for Memory {
     }
 }
 
-/// The answer, column by column.
+/// The result, column by column.
 struct Lines {
     dimensions: Vec<Vec<String>>,
     times: Vec<i64>,

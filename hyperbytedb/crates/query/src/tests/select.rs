@@ -1,4 +1,4 @@
-//! Answers recorded from InfluxDB 1.6.7 for the points of [`super::sample`].
+//! Responses recorded from InfluxDB 1.6.7 for the points of [`super::sample`].
 
 use super::{run, sample};
 

@@ -1,4 +1,4 @@
-//! Answers recorded from InfluxDB 1.6.7 for the points of [`super::sample`].
+//! Responses recorded from InfluxDB 1.6.7 for the points of [`super::sample`].
 
 use super::{run, sample};
 use crate::expression::value::Value;
@@ -90,7 +90,7 @@ fn show_statements_answer_like_influxdb() {
     }
 }
 
-/// Answers of InfluxDB 1.12. Version 1.6.7 does not support these statements, or answers them differently.
+/// Responses of InfluxDB 1.12. Version 1.6.7 does not support these statements, or answers them differently.
 #[test]
 fn lists_keep_to_the_policies_that_are_named() {
     let memory = sample();

@@ -29,7 +29,7 @@ pub enum Warmup {
 pub struct Average {
     pub kind: Kind,
     pub period: usize,
-    /// The number of results to hold back; `None` holds back results until the average has settled.
+    /// The number of results to hold back; `None` holds back results until the average has warmed up.
     pub hold: Option<usize>,
     pub warmup: Warmup,
 }
@@ -64,7 +64,7 @@ impl Average {
         }
     }
 
-    /// The number of results until the average has settled.
+    /// The number of results until the average has warmed up.
     fn settling(self) -> usize {
         let once = self.period.saturating_sub(1);
         let simple = self.warmup == Warmup::Simple;
@@ -303,7 +303,7 @@ fn chained(kind: Kind, chain: &mut [Exponential], last: &mut f64, value: f64) ->
         if flows {
             current = average.next(current);
         }
-        // An average that has not settled produces no output, so the following averages repeat its current value.
+        // An average that is warming up produces no output, so the following averages repeat its current value.
         flows = average.flows();
         out[place] = current;
     }

@@ -4,7 +4,7 @@ use crate::window::Buckets;
 
 /// Sums trapezoids. Where a bucket ends between two values, the curve is interpolated linearly.
 ///
-/// As in InfluxDB, integers differ from floats (`floats`). After the end of a bucket, the curve of integers runs from
+/// As in InfluxDB, integers differ from floats (`is_float`). After the end of a bucket, the curve of integers runs from
 /// the value before the end to the interpolated value at the end. Without buckets, the result for integers has the
 /// lower bound of the range as its time, and that for floats the time 0.
 pub(super) fn integral(

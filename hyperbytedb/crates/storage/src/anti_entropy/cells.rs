@@ -1,4 +1,4 @@
-//! The sums of a measurement's values by ranges of time.
+//! The digests of a measurement's values by ranges of time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, Hash, Hasher};
@@ -15,13 +15,13 @@ use crate::files::FileHandle;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
 
-/// The number of most recent hours whose sums are cached one by one, since their files still change.
+/// The number of most recent hours whose digests are cached one by one, since their files still change.
 const HOURS_KEPT: i64 = 48;
 /// The maximum number of hours with rows in memory that are listed. A measurement with more counts as busy at all
 /// times.
 const BUSY_MAX: usize = 64;
 
-/// A request for the sums of a measurement.
+/// A request for the digests of a measurement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DigestQuery {
     /// Hours since 1970, both ends included.
@@ -32,7 +32,7 @@ pub struct DigestQuery {
     pub without: Vec<i64>,
 }
 
-/// A range of a measurement's time with its sums.
+/// A range of a measurement's time with its digest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Cell {
     /// The first hour of the cell, or of the query if there is a single cell.
@@ -40,7 +40,7 @@ pub struct Cell {
     pub digest: Digest,
 }
 
-/// The sums of the cells that have values, in the order of time.
+/// The digests of the cells that have values, in the order of time.
 pub(crate) fn cells(
     compared: &Compared<'_>,
     cache: &DigestCache,
@@ -83,7 +83,7 @@ pub(crate) fn cells(
         .collect())
 }
 
-/// The sums of some hours of a span, from the cache or from the files.
+/// The digests of some hours of a span, from the cache or from the files.
 fn sums_of(
     compared: &Compared<'_>,
     cache: &DigestCache,
@@ -105,7 +105,7 @@ fn sums_of(
         _ => None,
     };
     let kept = alone.map(|file| compared.kept_sums(file)).transpose()?;
-    // Stored sums do not show that the disk has damaged a byte since; a bucket checks its own data.
+    // Stored digests do not reveal later corruption on disk; S3 verifies its own data.
     let is_away = |file: &Arc<FileHandle>| compared.state.data.is_away(file);
     if kept.as_ref().is_none_or(Option::is_none) || !files.iter().all(is_away) {
         compared.verify(&files)?;
@@ -138,7 +138,7 @@ fn sums_of(
     Ok(found)
 }
 
-/// The cache key: a hash of everything that a sum depends on.
+/// The cache key: a hash of everything that a digest depends on.
 fn key_of(compared: &Compared<'_>, files: &[Arc<FileHandle>], hours: (i64, i64)) -> u64 {
     let mut hasher = FixedState::default().build_hasher();
     hours.hash(&mut hasher);
@@ -171,7 +171,7 @@ fn read_sums(
     Ok(sums)
 }
 
-/// The sums of each series in some hours (both ends included), by the hash of the series.
+/// The digests of each series in some hours (both ends included), by the hash of the series.
 pub(crate) fn series_digests(
     compared: &Compared<'_>,
     hours: (i64, i64),

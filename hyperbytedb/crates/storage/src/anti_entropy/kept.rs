@@ -1,7 +1,7 @@
-//! Stores the sums of files in the catalog. Without them, a start would have to read ten years of values again.
+//! Stores the digests of files in the catalog. Without them, a restart would have to read ten years of values again.
 //!
-//! Sums are computed when replicas compare, not when a file is written: most files are compacted before anybody needs
-//! their sums.
+//! Digests are computed when replicas compare, not when a file is written: most files are compacted before their
+//! digests are needed.
 
 use std::sync::Arc;
 
@@ -12,19 +12,19 @@ use crate::digest::Digest;
 use crate::error::Result;
 use crate::files::FileHandle;
 
-/// The minimum number of rows per hour of a file whose sums are stored. With fewer, reading the file takes no longer
-/// than reading its sums.
+/// The minimum number of rows per hour of a file whose digests are stored. With fewer, reading the file takes no longer
+/// than reading its digests.
 const ROWS_PER_HOUR_MIN: u64 = 16;
 
 impl Compared<'_> {
-    /// The stored sums of a file, if the catalog has them and no delete has changed them since.
+    /// The stored digests of a file, if the catalog has them and no delete has changed them since.
     pub fn kept_sums(&self, file: &FileHandle) -> Result<Option<Vec<(i64, Digest)>>> {
         let kept = self.state.catalog.sums(&self.table.stored, file.id)?;
         let kept = kept.filter(|kept| kept.tombstone == self.newest_tombstone(file));
         Ok(kept.map(|kept| kept.hours))
     }
 
-    /// Stores the sums of a file. A crash may lose them.
+    /// Stores the digests of a file. A crash may lose them.
     pub fn keep_sums(&self, file: &FileHandle, hours: &[(i64, Digest)]) -> Result<()> {
         if file.rows < ROWS_PER_HOUR_MIN * hours.len() as u64 {
             return Ok(());
@@ -35,7 +35,7 @@ impl Compared<'_> {
         };
         let mut changes = CatalogTransaction::default();
         changes.sums(&self.table.stored, file.id, &sums);
-        // Under this lock files are removed from the catalog, and their sums with them.
+        // Under this lock files are removed from the catalog, and their digests with them.
         let _positions = self.state.positions.lock();
         let is_there = |other: &Arc<FileHandle>| other.id == file.id;
         if self.table.is_dropped() || !self.table.read().files.iter().any(is_there) {

@@ -9,7 +9,7 @@ pub struct Span {
     pub files: Vec<usize>,
 }
 
-/// Cuts the hours of files (both ends included) wherever a file begins or ends.
+/// Splits the hours of files (both ends included) wherever a file begins or ends.
 pub fn spans(files: &[(i64, i64)]) -> Vec<Span> {
     let mut by_start: Vec<usize> = (0..files.len()).collect();
     by_start.sort_unstable_by_key(|file| files[*file]);

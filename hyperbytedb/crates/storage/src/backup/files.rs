@@ -39,7 +39,7 @@ impl Manifest {
             if !path.ends_with(".parquet") || without.contains(&path) {
                 continue;
             }
-            let found = table_of(&path).ok_or("it lies in no database".to_string());
+            let found = table_of(&path).ok_or("it is not in a database directory".to_string());
             match found.and_then(|name| Ok((name, entry_of(&data, &path)?))) {
                 Ok(found) => files.push(found),
                 Err(reason) => unreadable.push((path, reason)),
@@ -82,12 +82,12 @@ impl Manifest {
     }
 }
 
-/// The databases and policies with points in a WAL: a start skips entries whose policy does not exist.
+/// The databases and policies with points in a WAL: replay skips entries whose policy does not exist.
 fn policies_in_log(wal_dir: &Path) -> Result<BTreeSet<(String, String)>> {
     let wal = Wal::open(wal_dir, Arc::new(NoFaults))?;
     let mut policies = BTreeSet::new();
     wal.scan(0, |_, bytes| {
-        // Markers have no names, and the next start reports damaged entries.
+        // Markers have no names, and the next start reports corrupt entries.
         let names = names_of(bytes).filter(|(database, _)| !database.is_empty());
         policies.extend(names.map(|(database, policy)| (database.to_owned(), policy.to_owned())));
         Ok(true)
@@ -160,7 +160,7 @@ fn entry_of(data: &DataFiles, path: &str) -> std::result::Result<FileEntry, Stri
         file.rows += span.rows;
         file.min_time = file.min_time.min(span.min_time);
         file.max_time = file.max_time.max(span.max_time);
-        series.advance().ok_or("its list of series is damaged")?;
+        series.advance().ok_or("its series list is corrupt")?;
     }
     let place = data.local_path(&file);
     let mut content = std::fs::File::open(place).map_err(|error| error.to_string())?;
@@ -173,7 +173,7 @@ fn entry_of(data: &DataFiles, path: &str) -> std::result::Result<FileEntry, Stri
 fn take_columns(file: &mut FileEntry, footer: &Footer) -> std::result::Result<(), String> {
     let roles = footer
         .text(COLUMNS_KEY)
-        .ok_or("it does not say what its columns are")?;
+        .ok_or("its footer has no column metadata")?;
     let roles: Vec<Role> = serde_json::from_str(roles).map_err(|error| error.to_string())?;
     for role in roles {
         if role.role == "tag" {
@@ -185,7 +185,7 @@ fn take_columns(file: &mut FileEntry, footer: &Footer) -> std::result::Result<()
         }
         let field_type = role.field_type.as_deref().and_then(FieldType::named);
         file.columns.push(ColumnDef {
-            field_type: field_type.ok_or("a field has no type that is known")?,
+            field_type: field_type.ok_or("a field has an unknown type")?,
             name: role.name,
             physical: role.column,
         });

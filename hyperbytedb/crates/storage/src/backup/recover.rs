@@ -1,4 +1,4 @@
-//! Rebuilds a lost or damaged catalog from data files.
+//! Rebuilds a lost or corrupt catalog from data files.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ use crate::lock::LOCK_FILE;
 use crate::orphans::ASIDE;
 use crate::wal::Wal;
 
-/// The directory for a damaged catalog, below the catalog's own directory.
+/// The directory for a corrupt catalog, below the catalog's own directory.
 const DAMAGED: &str = "damaged";
 
 /// The result of rebuilding a catalog.
@@ -29,12 +29,12 @@ pub struct Recovered {
     pub files: usize,
     /// The new paths of unreadable files, with the reasons.
     pub unreadable: Vec<(PathBuf, String)>,
-    /// The location of the damaged catalog, if there was one. Databases, policies, users, deletes and continuous
+    /// The location of the corrupt catalog, if there was one. Databases, policies, users, deletes and continuous
     /// queries are restored from its readable records.
     pub damaged: Option<PathBuf>,
 }
 
-/// Rebuilds the catalog of a stopped engine from its data files and its WAL. A damaged catalog is kept beside the new
+/// Rebuilds the catalog of a stopped engine from its data files and its WAL. A corrupt catalog is kept beside the new
 /// one, and supplies the information that files lack. Without one, policies keep points for ever, there are no users,
 /// and points that were deleted but not yet removed from files are visible again.
 ///
@@ -58,7 +58,7 @@ pub fn recover(config: &EngineConfig) -> Result<Recovered> {
     let known = known.unwrap_or_default();
     let (mut manifest, unreadable) = Manifest::of_files(config, &known.garbage)?;
     let unreadable = unreadable.into_iter().map(|(file, reason)| {
-        // The file gets a new name because a start examines all files with the ending of data files.
+        // Rename the file, because startup examines every file with the data file extension.
         let from = config.data_dir.join(file);
         let mut to = from.clone().into_os_string();
         to.push(".unreadable");
@@ -86,8 +86,7 @@ fn check_catalog(config: &EngineConfig) -> Result<bool> {
     Ok(!catalog.databases()?.is_empty())
 }
 
-/// Restores the names of files that a start has renamed as orphaned, since a catalog with lost records does not name
-/// them.
+/// Undoes the renaming of orphans at startup: a catalog that lost records treats valid files as orphans.
 fn bring_back_orphans(data_dir: &Path) -> Result<()> {
     let store = LocalStore::beside(data_dir)?;
     for path in store.list()? {
@@ -154,7 +153,7 @@ impl Visit for Known {
 }
 
 impl Known {
-    /// Reads as much as possible from a damaged catalog.
+    /// Reads as much as possible from a corrupt catalog.
     fn of_damaged(path: &Path) -> Self {
         let mut known = Self::default();
         let read = Catalog::repair(path).and_then(|catalog| {
@@ -165,7 +164,7 @@ impl Known {
             catalog.visit(&mut known)
         });
         if let Err(error) = read {
-            tracing::warn!(%error, "the damaged catalog is only partly readable");
+            tracing::warn!(%error, "the corrupt catalog is only partly readable");
         }
         known
     }

@@ -31,7 +31,7 @@ fn last_id(manifest: &Manifest) -> u64 {
     ids.fold(now, u64::max)
 }
 
-/// The id of the catalog that a restore would replace, unless it is missing or damaged. The catalog is not changed.
+/// The id of the catalog that a restore would replace, unless it is missing or corrupt. The catalog is not changed.
 /// `scratch` is an empty directory for temporary files.
 #[must_use]
 pub fn catalog_id(config: &EngineConfig, scratch: &Path) -> Option<u64> {
@@ -43,7 +43,7 @@ pub fn catalog_id(config: &EngineConfig, scratch: &Path) -> Option<u64> {
 /// from the files. If the engine's own WAL still exists, the next start replays it.
 ///
 /// # Errors
-/// When there is a catalog with databases, or a file is missing or damaged.
+/// When there is a catalog with databases, or a file is missing or corrupt.
 pub fn restore(config: &EngineConfig, manifest: &Manifest) -> Result<()> {
     restore_from(config, manifest, None)
 }

@@ -1,4 +1,4 @@
-//! The catalog's position in the cluster's agreed order of schema changes, and the results of the most recent ones.
+//! The catalog's position in the Raft log of schema changes, and the results of the most recent ones.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,10 +12,10 @@ use crate::clock::Version;
 /// The number of results that are remembered, so that a repeated request is answered and not carried out twice.
 pub const RESULTS_KEPT: u64 = 1024;
 
-/// The last change of the agreed order that the catalog contains.
+/// The last change of the Raft log that the catalog contains.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Applied {
-    /// Its position in the order; 0 before the first change.
+    /// Its index in the Raft log; 0 before the first change.
     pub index: u64,
     /// The position of the last change that affects the schema: the schema index.
     #[serde(default)]
@@ -32,7 +32,7 @@ pub struct Applied {
     /// The members at that time, in the encoding of the consensus layer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub membership: Option<String>,
-    /// The cluster that the order belongs to.
+    /// The cluster that the Raft log belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
     /// Information on the members, in the encoding of the consensus layer.
@@ -46,12 +46,12 @@ pub struct AppliedResult {
     pub index: u64,
     /// The id of the request that asked for the change.
     pub request_id: String,
-    /// The reason for a refusal, the same on every node.
+    /// The reason for a rejection, the same on every node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused: Option<Refusal>,
 }
 
-/// The reason why a change was refused.
+/// The reason why a change was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refusal {
     /// A short name of the kind of error, the same in all versions of HyperbyteDB.
@@ -62,7 +62,7 @@ pub struct Refusal {
 /// The record of applied changes in memory, with the results.
 pub struct AppliedState {
     held: Mutex<Held>,
-    /// Publishes the position in the order. Each change is visible to all readers before its position is published.
+    /// Publishes the Raft index. Each change is visible to all readers before its index is published.
     index: watch::Sender<u64>,
     schema_index: AtomicU64,
 }
@@ -90,13 +90,13 @@ impl AppliedState {
         self.held.lock().applied.clone()
     }
 
-    /// The position of the last applied change in the order.
+    /// The Raft index of the last applied change.
     #[must_use]
     pub fn index(&self) -> u64 {
         self.held.lock().applied.index
     }
 
-    /// The position of the last schema change in the order.
+    /// The Raft index of the last schema change.
     #[must_use]
     pub fn schema_index(&self) -> u64 {
         self.schema_index.load(Ordering::Acquire)

@@ -1,4 +1,4 @@
-//! Schema changes as values: a node on its own applies them at once, and the nodes of a cluster in one agreed order.
+//! Schema changes as values: a single node applies them at once, and a cluster in the order of its Raft log.
 
 use serde::{Deserialize, Serialize};
 
@@ -147,7 +147,7 @@ pub struct NameChange {
 pub struct MeasurementRename {
     pub database: String,
     pub name: NameChange,
-    /// The number of renames in the database when the names were checked. The change is refused if a later one has
+    /// The number of renames in the database when the names were checked. The change is rejected if a later one has
     /// affected them.
     pub renames_seen: u64,
 }
@@ -163,7 +163,7 @@ pub struct QueryEdit {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BackfillStep {
-    /// Refused while another backfill of the query is running.
+    /// Rejected while another backfill of the query is running.
     Start {
         range: BackfillRange,
         /// Nothing happens if the query has had a backfill.

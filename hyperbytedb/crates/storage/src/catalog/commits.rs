@@ -1,5 +1,5 @@
-//! Counts the transactions of the catalog. The WAL records the count, too: if the log of a RocksDB database is damaged,
-//! RocksDB opens the database with the records before the damage, and does not report the missing ones.
+//! Counts the transactions of the catalog. The WAL records the count, too: if the log of a RocksDB database is corrupt,
+//! RocksDB opens the database with the records before the corruption, and does not report the missing ones.
 
 use std::path::Path;
 use std::sync::Arc;

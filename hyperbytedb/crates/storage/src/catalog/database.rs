@@ -328,7 +328,7 @@ impl Database {
     /// Changes a policy.
     ///
     /// # Errors
-    /// When there is no policy with that name, or the change is refused.
+    /// When there is no policy with that name, or the change is rejected.
     pub fn alter_policy(&mut self, name: &str, change: &PolicyChange, now_ns: i64) -> Result<()> {
         let at = self
             .policies

@@ -51,7 +51,7 @@ fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
-/// The version column, present only where rows of different versions may meet.
+/// The version column, present only in files whose rows may have different versions.
 pub const VERSION_COLUMN: &str = "_version";
 
 /// The prefix of columns of tags whose key has another meaning as a column name.
@@ -105,7 +105,7 @@ impl FileEntry {
         spans.is_none_or(|spans| spans.iter().any(meets))
     }
 
-    /// Returns a test of whether the file has a column with a physical name, fit for the given number of calls.
+    /// Returns a predicate for whether the file has a physical column, optimised for the expected number of calls.
     pub fn column_test(&self, calls: usize) -> impl Fn(&str) -> bool {
         /// Fewer searches take less time than building a set.
         const INDEXED_CALLS_MIN: usize = 32;

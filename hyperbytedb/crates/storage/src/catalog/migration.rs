@@ -2,7 +2,7 @@
 //!
 //! The result of a migration is the other server's final state, with everything that clients did here applied on top.
 //! For points, versions ensure that (`clock/migrated.rs`). For the schema, this record does: while a migration is open,
-//! every change is noted here in the transaction that makes it. The record thus knows which objects the migration has
+//! every change is stored here by the transaction that makes it. The record thus knows which objects the migration has
 //! created and may update or drop, and what clients have done to them. It is part of the cluster's schema, so it is the
 //! same on all nodes and does not depend on any file of the command.
 
@@ -135,7 +135,7 @@ pub enum MigrationStep {
     /// Opens a migration unless one is open.
     Open {
         source_marks: BTreeSet<String>,
-        /// Lets it create users again that earlier migrations have handed over.
+        /// Allows recreating users that earlier migrations created.
         forgets_users: bool,
     },
     /// Assigns the version of a run whose source is from this time.
@@ -251,7 +251,7 @@ impl CatalogTransaction {
         self.format = self.format.max(FORMAT_MIGRATION);
     }
 
-    /// `created` is the version of the policy, which tells it from a dropped predecessor.
+    /// `created` is the version of the policy, which distinguishes it from a dropped predecessor.
     pub fn verified_range(&mut self, names: (&str, &str), created: Version, range: &VerifiedRange) {
         self.batch
             .put(verified_key(names, created, range.time.0), encode(range));

@@ -45,7 +45,7 @@ struct Mapping {
     successors: RedBlackTreeMapSync<String, String>,
 }
 
-/// A name that nothing has had before, and that every node derives alike.
+/// A name that was never used before, derived identically on every node.
 #[must_use]
 pub fn unused_name(name: &str, version: Version) -> String {
     format!("{name}~{version}")

@@ -10,7 +10,7 @@ pub struct DatabasePin {
     pub name: String,
     /// Empty if there was no such database.
     pub stored_name: String,
-    /// Tells a database from a dropped one with the same stored name.
+    /// Distinguishes a database from a dropped one with the same stored name.
     pub created: Version,
 }
 

@@ -54,7 +54,7 @@ impl MeasurementScope {
         }
     }
 
-    /// Returns true if a later delete with this scope makes one with the `other` needless, as far as the names tell.
+    /// Returns true if a later delete with this scope makes one with the scope `other` redundant, judging by names.
     /// Only a delete of fields frees their types, so no other one replaces it.
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
@@ -219,7 +219,7 @@ pub struct Backfill {
     pub progress: BackfillProgress,
 }
 
-/// The times that a backfill was asked for, in nanoseconds since 1970.
+/// The requested time range of a backfill, in nanoseconds since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackfillRange {
     /// Included; `None`: the oldest point of the query's sources.

@@ -1,4 +1,4 @@
-//! The whole schema at one position of the cluster's agreed order.
+//! The whole schema at one index of the Raft log.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,7 +7,7 @@ use crate::catalog::database::Database;
 use crate::catalog::migration::Migration;
 use crate::catalog::record::{Tombstone, User};
 
-/// Everything that the agreed order determines: equal on all nodes at the same position.
+/// Everything that the Raft log determines: equal on all nodes at the same position.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct SchemaSnapshot {
     pub applied: Applied,

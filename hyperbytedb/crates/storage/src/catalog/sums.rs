@@ -1,4 +1,4 @@
-//! Stored sums of the values in files, so that a start need not read all files again.
+//! Stored digests of data files, so that a restart need not read all files again.
 
 use serde::{Deserialize, Serialize};
 
@@ -29,10 +29,10 @@ impl Digest {
     }
 }
 
-/// The sums of a file, hour by hour.
+/// The digests of a file, hour by hour.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct FileSums {
-    /// The number of the newest tombstone that the sums take into account.
+    /// The number of the newest tombstone that the digests take into account.
     pub tombstone: u64,
     /// Hours since 1970, rising.
     pub hours: Vec<(i64, Digest)>,
@@ -46,13 +46,13 @@ impl CatalogTransaction {
 }
 
 impl Catalog {
-    /// The stored sums of a file, or `None` if there are none.
+    /// The stored digests of a file, or `None` if there are none.
     ///
     /// # Errors
     /// When the record cannot be read.
     pub fn sums(&self, table: &TableName, file: u64) -> Result<Option<FileSums>> {
         let record = self.kv.get(&with_number(table_key(SUMS, table), file))?;
-        let decoded = record.map(|value| decode("the sums of a file", &value));
+        let decoded = record.map(|value| decode("the digests of a file", &value));
         decoded.transpose()
     }
 }

@@ -91,7 +91,7 @@ impl CatalogTransaction {
         }
     }
 
-    /// Records whether this node still has to be filled from others.
+    /// Records whether this node has yet to finish its initial sync.
     pub fn syncing(&mut self, is_syncing: bool) {
         match is_syncing {
             true => self.batch.put([SYNCING], []),

@@ -27,7 +27,7 @@ impl Catalog {
     /// `log_position` is the last entry of the WAL.
     ///
     /// # Errors
-    /// When the records come from a later version, are damaged or cannot be written.
+    /// When the records come from a later version, are corrupt or cannot be written.
     pub fn upgrade(&self, log_position: u64) -> Result<()> {
         match self.format()? {
             FORMAT_ALTERED => return self.extract_renames(),

@@ -17,7 +17,7 @@ const HOUR_NS: i64 = 60 * MINUTE_NS;
 
 /// 2020: a clock that shows less has not been set yet.
 const SET_NS: i64 = 18_262 * 24 * HOUR_NS;
-/// How far the clock may stray between two checks, whose distance is measured.
+/// How far the wall clock may drift from the monotonic clock between two checks.
 const DRIFT_MAX_NS: i64 = HOUR_NS;
 /// How far the clock may advance while the node is off, which nothing measures.
 const DOWNTIME_MAX_NS: i64 = 7 * 24 * HOUR_NS;

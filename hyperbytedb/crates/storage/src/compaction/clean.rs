@@ -28,7 +28,7 @@ pub(crate) enum Cleaning {
 /// recent.
 ///
 /// # Errors
-/// When a file is missing or damaged.
+/// When a file is missing or corrupt.
 pub(crate) fn next(
     state: &EngineState,
     table: &Table,

@@ -175,7 +175,7 @@ fn write(
     mut pace: Throttle<'_>,
 ) -> std::result::Result<(), Stopped> {
     for file in &inputs.files {
-        // Damaged data that can still be read would otherwise get new, valid checksums.
+        // Corrupt data that can still be read would otherwise get new, valid checksums.
         state.data.verify(file)?;
         pace.wait(0)?;
     }
@@ -205,7 +205,7 @@ fn write(
     Ok(())
 }
 
-/// The new files, one for each piece of the slot's time that has rows.
+/// The new files, one for each time span of the layout that has rows.
 struct Outputs<'a> {
     state: &'a EngineState,
     table: &'a Table,
@@ -251,7 +251,7 @@ impl<'a> Outputs<'a> {
         Ok(())
     }
 
-    /// The rows whose times are in a piece. The first and the last piece also contain the rows beyond the slot.
+    /// The rows that belong in an output file. The first and the last file also take the rows beyond the slot.
     fn rows_of(&self, piece: usize, rows: &Rows) -> Vec<Range<usize>> {
         let end = |piece: usize| self.cut.start_of(piece as u64);
         let mut ranges = Vec::new();
@@ -281,8 +281,9 @@ impl<'a> Outputs<'a> {
         if let Some(spec) = spec {
             *slot = Some(self.state.data.writer(spec)?);
         }
-        slot.as_mut()
-            .ok_or_else(|| StorageError::Stopped("a merge lost its file".into()))
+        slot.as_mut().ok_or_else(|| {
+            StorageError::Stopped("compaction has no writer for an output file".into())
+        })
     }
 
     fn spec(&self, piece: usize) -> FileSpec {

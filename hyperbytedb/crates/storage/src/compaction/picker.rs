@@ -14,16 +14,16 @@
 //!
 //! `plan` returns the job of the first rule that applies:
 //!
-//! 1. `straddling` splits a file that fits into no slot.
-//! 2. `tier` does size-tiered compaction in a slot that still receives writes, or has too many files for one job. It
-//!    combines files of one size class, where the classes are powers of four in rows. A row is thus rewritten about
-//!    once each time its file grows fourfold, not after every flush.
-//! 3. `settle` does the final compaction of a slot that has been idle for `rest_ms`. It leaves files that do not
+//! 1. `pick_straddling` splits a file that fits into no slot.
+//! 2. `pick_tiered` does size-tiered compaction in a slot that still receives writes, or has too many files for one
+//!    job. It combines files of one size class, where the classes are powers of four in rows. A row is thus rewritten
+//!    about once each time its file grows fourfold, not after every flush.
+//! 3. `pick_final` does the final compaction of a slot that has been idle for `idle_ms`. It leaves files that do not
 //!    overlap: one, or several consecutive ones if they would not fit into the target size.
-//! 4. `absorb` merges late rows into the files of a wide slot. The fewer they are, the longer they wait, so that one
-//!    late row a day does not rewrite a large file every day.
-//! 5. `widen` combines small, idle slots into a wider one, at least a day after that slot has ended. Without it, a
-//!    sparse measurement would keep a tiny file for every partition. The retention policy limits the width.
+//! 4. `pick_late_rows` merges late rows into the files of a wide slot. The fewer they are, the longer they wait, so
+//!    that one late row a day does not rewrite a large file every day.
+//! 5. `pick_widening` combines small, idle slots into a wider one, at least a day after that slot has ended. Without
+//!    it, a sparse measurement would keep a tiny file for every partition. The retention policy limits the width.
 //!
 //! # Version order
 //!
@@ -31,13 +31,13 @@
 //! file's highest version. Compaction then raises the version of the older rows. Suppose that files A, B and C were
 //! written in this order, and B overwrites a point of A. Compacting only A and C would give A's old value the version
 //! of C, and it would win over B's. The picker therefore rejects a job if another file overlaps its inputs both in time
-//! and in version (`between`). Splitting a file changes no version and is always safe.
+//! and in version (`find_interleaved`). Splitting a file changes no version and is always safe.
 //!
 //! # Bounds
 //!
 //! A job has limits on its input files and on their series, which bound its memory. If a slot has more, the oldest
 //! files go first. The limits give way only to include a pair of overlapping files, without which the job would make no
-//! progress, and to keep files together that were written together. A damaged file is never an input.
+//! progress, and to keep files together that were written together. A corrupt file is never an input.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -113,7 +113,7 @@ impl FileInfo {
 pub(crate) enum Kind {
     /// Compacts files of similar size while their slot receives writes.
     Tier,
-    /// Compacts all files of a slot at rest.
+    /// Compacts all files of an idle slot.
     Settle,
     /// Compacts late rows with the files that they overlap.
     Absorb,
@@ -162,7 +162,7 @@ impl Cut {
         }
     }
 
-    /// Cuts a slot into the narrower ones that it consists of.
+    /// Splits a slot into the narrower ones that it consists of.
     fn narrower(slot: Slot, partition_ns: i64) -> Self {
         Self {
             length: slot.length(partition_ns) / FAN_OUT,
@@ -171,20 +171,20 @@ impl Cut {
         }
     }
 
-    /// The start of a piece.
+    /// The start time of an output file.
     pub fn start_of(&self, piece: u64) -> i64 {
         let piece = i64::try_from(piece).unwrap_or(i64::MAX);
         self.start.saturating_add(self.length.saturating_mul(piece))
     }
 
-    /// The piece that contains a time.
+    /// The index of the output file that contains a time.
     pub fn piece(&self, time: i64) -> u64 {
         let since = i128::from(time) - i128::from(self.start);
         let piece = since.div_euclid(self.length.max(1).into());
         u64::try_from(piece).unwrap_or(0).min(self.pieces - 1)
     }
 
-    /// Cuts a range of time into `pieces` pieces of equal length.
+    /// Splits a time range into `file_count` spans of equal length.
     fn even((from, to): (i64, i64), pieces: u64) -> Self {
         let span = i128::from(to) - i128::from(from) + 1;
         let length = span.div_euclid(i128::from(pieces)) + 1;
@@ -239,7 +239,7 @@ struct Picker<'a> {
     limits: &'a Limits,
 }
 
-/// A slot with its files in the order of versions. A damaged file forms a group of its own, which separates the files
+/// A slot with its files in the order of versions. A corrupt file forms a group of its own, which separates the files
 /// before and after it.
 struct Filled {
     slot: Slot,
@@ -318,14 +318,14 @@ impl Picker<'_> {
         self.limits.target_bytes.max(1)
     }
 
-    /// The number of files into which `bytes` bytes are cut. It is a power of two, so that no file is more than twice
+    /// The number of files into which `bytes` bytes are split. It is a power of two, so that no file is more than twice
     /// the target size, and no two would fit into one.
     fn pieces(&self, bytes: u64) -> u64 {
         let pieces = bytes / self.target_bytes();
         pieces.clamp(1, PIECES_MAX).next_power_of_two()
     }
 
-    /// Returns true if a file is much larger than the largest that compaction writes, and can be cut.
+    /// Returns true if a file is much larger than the largest that compaction writes, and can be split.
     fn is_too_large(&self, file: &FileInfo) -> bool {
         file.bytes > 2 * self.target_bytes() && self.can_be_cut(file.time())
     }
@@ -393,7 +393,7 @@ impl Picker<'_> {
         }
         let inputs = &files[..count];
         let pieces = match kind {
-            // The result will be compacted again, so it need not be cut.
+            // The result will be compacted again, so it need not be split.
             Kind::Tier => 1,
             _ => self.pieces(bytes_of(inputs)),
         };
@@ -422,7 +422,7 @@ impl Picker<'_> {
         })
     }
 
-    /// Cuts a file that fits into no slot, for instance from times with longer partitions, at the end of its first
+    /// Splits a file that fits into no slot, for instance from times with longer partitions, at the end of its first
     /// slot.
     fn straddling(&self, slots: &[Filled]) -> Option<Job> {
         let partition_ns = self.limits.partition_ns;
@@ -449,7 +449,7 @@ impl Picker<'_> {
         crowded.sort_by_key(|own| std::cmp::Reverse(own.files.len()));
         for filled in crowded {
             if self.is_at_rest(filled) && filled.files.len() <= INPUTS_MAX {
-                // `settle` compacts all of them at once.
+                // `pick_final` compacts all of them at once.
                 continue;
             }
             let mut classes: Vec<u32> = filled.files.iter().map(class).collect();
@@ -486,7 +486,7 @@ impl Picker<'_> {
         }
         None
     }
-    /// Compacts files of slots at rest if they overlap, are more than necessary, or are too large.
+    /// Compacts files of idle slots if they overlap, are more than necessary, or are too large.
     fn settle(&self, slots: &[Filled]) -> Option<Job> {
         let waiting = |own: &&Filled| self.is_at_rest(own) && !self.is_settled(own);
         let mut waiting: Vec<&Filled> = slots.iter().filter(waiting).collect();

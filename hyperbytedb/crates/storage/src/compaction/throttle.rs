@@ -18,7 +18,7 @@ pub(crate) struct Throttle<'a> {
     /// The approximate bytes read and written per row.
     bytes_of_row: u64,
     is_urgent: bool,
-    /// The start of the last portion.
+    /// The start of the last chunk.
     began: Instant,
 }
 
@@ -34,7 +34,7 @@ impl<'a> Throttle<'a> {
         }
     }
 
-    /// Waits after a portion of `rows` rows.
+    /// Waits after a chunk of `rows` rows.
     pub fn wait(&mut self, rows: usize) -> std::result::Result<(), Stopped> {
         let (state, ended) = (self.state, self.state.monotonic.now());
         let bytes = self.bytes_of_row * rows as u64;

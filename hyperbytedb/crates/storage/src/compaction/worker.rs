@@ -97,11 +97,11 @@ fn take_note(state: &EngineState, table: &Table, stopped: &Stopped) -> bool {
     }
 }
 
-/// Compacts everything within the slots of the wanted tables. Unreadable files stay as they are, and the others are
+/// Compacts everything within the slots of the selected tables. Unreadable files stay as they are, and the others are
 /// compacted.
 ///
 /// # Errors
-/// When a file is damaged, or a file or the catalog cannot be written.
+/// When a file is corrupt, or a file or the catalog cannot be written.
 pub(crate) fn settle_all(state: &EngineState, wanted: impl Fn(&Table) -> bool) -> Result<()> {
     let tables = state.tables();
     let mut outcome = Ok(());
@@ -111,7 +111,7 @@ pub(crate) fn settle_all(state: &EngineState, wanted: impl Fn(&Table) -> bool) -
         loop {
             if state.compaction.is_halted() {
                 let message =
-                    "files are merged again after a restart: the catalog could not be written";
+                    "compaction is disabled until restart: the catalog could not be written";
                 return Err(StorageError::Stopped(message.into()));
             }
             let stopped = match merge_once(state, table, true) {
@@ -125,7 +125,7 @@ pub(crate) fn settle_all(state: &EngineState, wanted: impl Fn(&Table) -> bool) -
                 Stopped::Damaged { error, .. } => outcome = outcome.and(Err(error)),
                 Stopped::Failed(error) | Stopped::Unknown(error) => return Err(error),
                 Stopped::Ended => {
-                    return Err(StorageError::Stopped("merging was ended".into()));
+                    return Err(StorageError::Stopped("compaction was cancelled".into()));
                 }
             }
             if !goes_on {
@@ -188,13 +188,15 @@ fn run_apart(
     match apart("merge", !is_urgent, run) {
         Ok(Ok(result)) => result,
         Ok(Err(_panic)) => {
-            let message = "merging ended in a panic, which the log tells".to_string();
+            let message = "compaction panicked; see the server log".to_string();
             Err(Stopped::Damaged {
                 files: paths_of(table, &job.inputs),
                 error: StorageError::Stopped(message),
             })
         }
-        Err(error) => Err(StorageError::Stopped(format!("no thread to merge in: {error}")).into()),
+        Err(error) => {
+            Err(StorageError::Stopped(format!("cannot start a compaction thread: {error}")).into())
+        }
     }
 }
 
@@ -207,7 +209,10 @@ fn check_room(state: &EngineState, table: &Table, job: &Job) -> std::result::Res
     match state.disks.have_room(&state.config.data_dir, bytes) {
         true => Ok(()),
         false => {
-            let message = format!("merging needs {} MiB more on the disk", bytes >> 20);
+            let message = format!(
+                "not enough disk space: compaction needs {} MiB",
+                bytes >> 20
+            );
             Err(StorageError::Stopped(message).into())
         }
     }

@@ -20,7 +20,7 @@ use crate::ddl::{
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 
-/// Carries out a change, and notes it in the record of an open migration.
+/// Carries out a change, and records it in the record of an open migration.
 pub(crate) fn perform(state: &EngineState, order: &Order<'_>, change: &Change) -> Result<()> {
     let (change, author) = match change {
         Change::Migration(MigrationStep::Apply { revision, change }) => (
@@ -131,7 +131,7 @@ fn dispatch(state: &EngineState, order: &Order<'_>, change: &Change) -> Result<(
     }
 }
 
-/// An entry of the cluster's agreed order.
+/// An entry of the Raft log.
 #[derive(Debug, Clone, PartialEq)]
 pub struct OrderedEntry {
     pub index: u64,
@@ -142,7 +142,7 @@ pub struct OrderedEntry {
     /// The lowest version that the change may get.
     pub version: Version,
     pub content: OrderedContent,
-    /// A change is refused unless these names still denote the same databases.
+    /// A change is rejected unless these names still denote the same databases.
     pub pins: Vec<DatabasePin>,
 }
 
@@ -166,7 +166,7 @@ pub enum OrderedContent {
 }
 
 /// Applies an entry exactly once: the catalog records the entry in the same transaction. Returns the reason if the
-/// change was refused, which is the same on every node.
+/// change was rejected, which is the same on every node.
 ///
 /// # Errors
 /// When this node cannot apply the change now. Nothing is recorded then, and the same entry must be tried again.
@@ -183,7 +183,7 @@ fn apply_once(state: &EngineState, entry: &OrderedEntry) -> Result<Option<Refusa
         let result = state.applied.result(&entry.request_id);
         return Ok(result.and_then(|result| result.refused));
     }
-    // The order itself makes versions rise, equally on all nodes.
+    // Versions increase with the Raft index, identically on all nodes.
     let least = Version(before.version.0.saturating_add(Version::STEP));
     let mut next = Applied {
         index: entry.index,

@@ -29,7 +29,7 @@ pub(crate) fn create_database(
         let Some((policy_name, change)) = policy else {
             return Ok(());
         };
-        // An invalid policy is refused as for a new database.
+        // An invalid policy is rejected as for a new database.
         Policy::new(policy_name, change, existing.created)?;
         let same = existing
             .policy(None)
@@ -63,7 +63,7 @@ pub(crate) fn drop_database(state: &EngineState, order: &Order<'_>, name: &str) 
     let now_ns = state.version_of(order.version).time_ns();
     let found = state.schema.read().write_target(name, now_ns).cloned();
     let Ok(mut database) = found else {
-        // The schema index moves on all the same, as it does on nodes of earlier versions.
+        // The schema index still advances, as it does on nodes of earlier versions.
         return order.commit(state, CatalogTransaction::default());
     };
     if database.name != name {

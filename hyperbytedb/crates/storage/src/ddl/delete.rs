@@ -193,7 +193,7 @@ pub(crate) fn watched(stone: &DatabaseTombstone, tables: Vec<Arc<Table>>) -> Vec
     watched.collect()
 }
 
-/// Settles deletes until the engine stops. The next start settles the remaining ones.
+/// Updates the series index after deletes, until the engine stops. The next start handles the remaining ones.
 pub(crate) fn settle_loop(state: &EngineState, deletes: &Receiver<Option<Unsettled>>) {
     while let Ok(Some(unsettled)) = deletes.recv() {
         if state.deletes.is_stopped() {

@@ -39,7 +39,9 @@ pub(crate) fn forget_unwritten(
     let empty: Vec<SeriesId> = empty.iter().collect();
     for some in empty.chunks(SERIES_AT_ONCE) {
         if state.deletes.is_stopped() {
-            return Err(StorageError::Stopped("the next start goes on".into()));
+            return Err(StorageError::Stopped(
+                "the series index cleanup resumes after a restart".into(),
+            ));
         }
         let _positions = state.positions.lock();
         forget_series(state, table, &watch.unwritten(some))?;

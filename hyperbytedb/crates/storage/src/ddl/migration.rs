@@ -151,7 +151,7 @@ fn open(
     Ok(())
 }
 
-/// A tombstone from before a migration that spares its data; `None` if this one does so already or is later.
+/// A copy of a tombstone that spares a migration's data; `None` if it already does, or is newer than the migration.
 pub(crate) fn sparing(tombstone: &Tombstone, migration: &Migration) -> Option<Tombstone> {
     let is_earlier = tombstone.version < migration.opened && tombstone.floor == Version::ZERO;
     is_earlier.then(|| Tombstone {
@@ -178,7 +178,7 @@ fn renew_tombstones(
             let (version, log_position) = (tombstone.version, tombstone.log_position);
             let mut stone = DatabaseTombstone::new(tombstone)?;
             stamp(state, &mut stone, Some(version), log_position);
-            // Its predecessor is settled, or will be.
+            // The index cleanup of its predecessor is done or pending.
             stone.settle();
             changes.remove_tombstone(database, old.tombstone.seq);
             changes.tombstone(database, &stone.tombstone);

@@ -18,7 +18,7 @@ use crate::table::Table;
 use crate::table::schema::Schema;
 use crate::table::tombstone::DatabaseTombstone;
 
-/// The schema at the last applied position of the agreed order.
+/// The schema at the last applied index of the Raft log.
 pub(crate) fn export(state: &EngineState) -> SchemaSnapshot {
     let _positions = state.positions.lock();
     let schema = state.schema.read();
@@ -268,7 +268,7 @@ fn kept_policies<'a>(schema: &Schema, snapshot: &'a SchemaSnapshot) -> HashSet<(
     kept
 }
 
-/// What tells tombstones apart on all nodes. Those of a migration's run share their version.
+/// A key that identifies a tombstone on all nodes. Those of a migration's run share their version.
 fn identity<'a>(database: &'a str, stone: &'a Tombstone) -> impl Hash + Eq + use<'a> {
     let range = (stone.policy.as_deref(), stone.min_time, stone.max_time);
     (database, stone.version, stone.floor, range)

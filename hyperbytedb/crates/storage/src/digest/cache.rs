@@ -1,4 +1,4 @@
-//! A cache of sums.
+//! A cache of digests.
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -8,19 +8,19 @@ use parking_lot::Mutex;
 
 use super::Digest;
 
-/// The number of cached sums.
+/// The number of cached digests.
 const KEPT_MAX: NonZeroUsize = NonZeroUsize::new(1 << 18).expect("it is not zero");
-/// The sum of a span, and the sums of its hours if they are few and recent.
+/// The digest of a span, and the digests of its hours if they are few and recent.
 #[derive(Clone)]
 pub struct Sums {
     pub total: Digest,
     pub hours: Option<Arc<Vec<(i64, Digest)>>>,
 }
 
-/// Sums of files that have not changed.
+/// Digests of files that have not changed.
 pub struct DigestCache {
     sums: Mutex<LruCache<u64, Sums>>,
-    /// Files whose checksums were right when their sums were computed.
+    /// Files whose checkdigests were right when their digests were computed.
     verified: Mutex<LruCache<u64, ()>>,
 }
 
@@ -34,7 +34,7 @@ impl Default for DigestCache {
 }
 
 impl DigestCache {
-    /// The sums that are cached under the hash of everything that they depend on.
+    /// The digests that are cached under the hash of everything that they depend on.
     pub fn get(&self, key: u64) -> Option<Sums> {
         self.sums.lock().get(&key).cloned()
     }

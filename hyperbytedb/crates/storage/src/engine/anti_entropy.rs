@@ -1,4 +1,4 @@
-//! Anti-entropy: the sums of this node's data, the rows that it sends to other nodes, and the rows that it receives.
+//! Anti-entropy: the digests of this node's data, the rows that it sends to other nodes, and the rows that it receives.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::Ordering;
@@ -31,7 +31,7 @@ const EXPIRING: i64 = 2;
 /// A measurement for comparison with other nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ComparedTable {
-    /// The stored name, by which nodes ask each other for sums and rows.
+    /// The stored name, by which nodes ask each other for digests and rows.
     pub name: TableName,
     /// The first hour that is compared; all earlier ones are about to expire.
     pub from_hour: i64,
@@ -56,21 +56,21 @@ impl Engine {
         compared.collect()
     }
 
-    /// The sums of the values of a measurement by ranges of time; ranges without values are left out. Reads files that
+    /// The digests of a measurement by time range; ranges without values are left out. Reads files that
     /// are not in the cache yet, at low priority.
     ///
     /// # Errors
-    /// When a file is missing or damaged.
+    /// When a file is missing or corrupt.
     pub fn digests(&self, name: &TableName, query: &DigestQuery) -> Result<Vec<Cell>> {
         self.compare(name, |compared| {
             cells(compared, &self.state.inventory.digests, query)
         })
     }
 
-    /// The sums of each series in some hours (both ends included), by a hash of its tags.
+    /// The digests of each series in some hours (both ends included), by a hash of its tags.
     ///
     /// # Errors
-    /// When a file is missing or damaged.
+    /// When a file is missing or corrupt.
     pub fn series_digests(
         &self,
         name: &TableName,
@@ -83,7 +83,7 @@ impl Engine {
     /// [`Engine::merge_rows`] of another node. Selects the series with the given hashes, or all if there are none.
     ///
     /// # Errors
-    /// When a file is missing or damaged.
+    /// When a file is missing or corrupt.
     pub fn visit_rows(
         &self,
         name: &TableName,
@@ -100,7 +100,7 @@ impl Engine {
     /// `hand_on` until it returns false, sorted by tags, then by time. Expired points are left out.
     ///
     /// # Errors
-    /// When a file is missing or damaged.
+    /// When a file is missing or corrupt.
     pub fn visit_points(
         &self,
         table: &Table,
@@ -138,11 +138,11 @@ impl Engine {
                 Err(error)
             }),
             Ok(Err(_panic)) => {
-                let message = "comparing ended in a panic, which the log tells";
+                let message = "anti-entropy panicked; see the server log";
                 Err(StorageError::Stopped(message.into()))
             }
             Err(error) => {
-                let message = format!("no thread to compare in: {error}");
+                let message = format!("cannot start an anti-entropy thread: {error}");
                 Err(StorageError::Stopped(message))
             }
         }
@@ -153,7 +153,7 @@ impl Engine {
     /// rows, including rows that existed before.
     ///
     /// # Errors
-    /// When an entry is damaged, memory or a disk is full, or the WAL cannot be written. Nothing is stored then.
+    /// When an entry is corrupt, memory or a disk is full, or the WAL cannot be written. Nothing is stored then.
     pub async fn merge_rows(&self, entries: Vec<Bytes>) -> Result<usize> {
         if let Some(full) = self.disk_full() {
             return Err(full.into());
@@ -201,7 +201,7 @@ impl Engine {
         self.state.replication.syncing.load(Ordering::Relaxed)
     }
 
-    /// Records durably whether this node still has to be filled from others.
+    /// Records durably whether this node has yet to finish its initial sync.
     ///
     /// # Errors
     /// When the catalog cannot be written.
@@ -218,8 +218,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Gives this catalog and its WAL new ids, and records that this node has to be filled. Needed after the disks were
-    /// rolled back to an earlier state, when other nodes have entries of this WAL that it lacks.
+    /// Gives this catalog and its WAL new ids, and schedules an initial sync. Needed after the disks were rolled back
+    /// to an earlier state, when other nodes have entries of this WAL that it lacks.
     ///
     /// # Errors
     /// When the catalog or the WAL cannot be written; call it again then.

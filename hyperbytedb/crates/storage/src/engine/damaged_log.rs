@@ -1,4 +1,4 @@
-//! Starting with a damaged WAL: the readable entries are replayed, and the missing ones are reported.
+//! Starting with a corrupt WAL: the readable entries are replayed, and the missing ones are reported.
 
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
@@ -37,7 +37,7 @@ impl MissingEntries {
     }
 }
 
-/// Reports lost entries after the replay. The copies of damaged files prove the loss, even if a command or an
+/// Reports lost entries after the replay. The copies of corrupt files prove the loss, even if a command or an
 /// interrupted start opened the WAL first. A node of a cluster fetches the missing entries from others.
 ///
 /// # Errors
@@ -55,7 +55,7 @@ pub(super) fn report(state: &EngineState, missing: &MissingEntries) -> Result<()
         before = next.map(|place| place.sequence),
         before_ms = next.map(|place| place.millis),
         ?copies,
-        "the WAL is damaged, or was at an earlier start: the missing entries, and possibly its last ones, \
+        "the WAL is corrupt, or was at an earlier startup: the missing entries, and possibly its last ones, \
          cannot be read"
     );
     let lost = &state.log_entries_lost;
@@ -82,7 +82,7 @@ fn is_for_operator(state: &EngineState) -> bool {
     state.replication.feed.is_none() && state.config.sync == Sync::Always
 }
 
-/// The copy of a damaged WAL whose lost entries no node can supply, until somebody removes it.
+/// The copy of a corrupt WAL whose lost entries no node can supply, until somebody removes it.
 pub(super) fn kept(state: &EngineState) -> Option<PathBuf> {
     let copies = is_for_operator(state).then(|| copies(state));
     copies?.into_iter().next()

@@ -12,13 +12,13 @@ use crate::flush::truncate::truncate;
 use crate::state::Positions;
 use crate::wal::{Gap, LogWatermark, header_of};
 
-/// Own entries of the WAL, in order.
+/// WAL entries that clients wrote to this node, in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OwnEntries {
     /// Positions before the entries that are no longer in the WAL.
     pub gap: Option<Gap>,
     pub entries: Vec<(u64, Bytes)>,
-    /// There are no other own entries up to this position.
+    /// There are no other local entries up to this position.
     pub through: u64,
 }
 
@@ -138,8 +138,7 @@ impl Engine {
         Ok((gap, entries, complete))
     }
 
-    /// Sets the cluster's time in nanoseconds since 1970, and by how many milliseconds versions may follow the wall
-    /// clock away from it.
+    /// Sets cluster time, in nanoseconds since 1970, and the maximum skew of the wall clock from it, in milliseconds.
     pub fn set_cluster_time(&self, now_ns: i64, bound_ms: u64) {
         self.state.clock.set_cluster_time(now_ns, bound_ms);
     }
@@ -150,8 +149,8 @@ impl Engine {
         self.state.clock.next()
     }
 
-    /// Records that own entries up to a position have reached all other nodes, or are kept for them elsewhere, so that
-    /// the WAL need not keep them any more. The position never goes back.
+    /// Records that local entries up to a position have reached all other nodes, or are kept for them elsewhere, so
+    /// that the WAL need not keep them any more. The position never goes back.
     ///
     /// # Errors
     /// When the WAL cannot be truncated.

@@ -14,7 +14,7 @@ impl Engine {
     /// The digests of the values in a scope, by measurement.
     ///
     /// # Errors
-    /// When the policy does not exist, or a file is missing or damaged.
+    /// When the policy does not exist, or a file is missing or corrupt.
     pub fn migration_digests(&self, scope: &Scope) -> Result<BTreeMap<String, OriginDigests>> {
         migration::digests(&self.state, scope)
     }

@@ -129,7 +129,7 @@ fn refuse_lost_catalog(state: &EngineState) -> Result<()> {
 }
 
 /// Removes series from the index whose points are all deleted, but which a crash left there. If a file cannot be read,
-/// the deletes of its table stay unsettled until the file is gone.
+/// the deletes of its table stay pending until the file is gone.
 fn settle_deletes(state: &EngineState) {
     let tables = state.tables();
     let mut unread: Vec<&TableName> = Vec::new();

@@ -25,9 +25,9 @@ pub struct ReplicateRequest {
     pub node: u64,
     /// The id of that WAL.
     pub log: u64,
-    /// All own entries of that node above this position
+    /// The request covers that node's local entries above this position.
     pub after: u64,
-    /// and up to this one are in the request, or were dealt with before.
+    /// Its local entries up to this position are in the request, or were handled before.
     pub through: u64,
     /// True if the entries between the watermark and `after` are lost for good.
     pub gap: bool,
@@ -75,7 +75,7 @@ impl Engine {
     /// were written are left out.
     ///
     /// # Errors
-    /// When an entry is damaged or was not written to that node, memory or a disk is full, a schema change that an
+    /// When an entry is corrupt or was not written to that node, memory or a disk is full, a schema change that an
     /// entry needs does not arrive within two seconds, or the WAL cannot be written. Nothing is stored then.
     pub async fn replicate(&self, request: ReplicateRequest) -> Result<Replicated> {
         let turn = self.origins.of(request.node, request.log);
@@ -149,7 +149,9 @@ fn decode_all(request: &ReplicateRequest, watermark: u64) -> Result<Vec<(u64, By
         }
         let entry = decode_entry(bytes).map_err(damaged)?;
         if entry.header.replicated {
-            return Err(damaged("that node has it of another node".to_string()));
+            return Err(damaged(
+                "it was replicated to that node, not written there".to_string(),
+            ));
         }
         decoded.push((*position, bytes.clone(), entry));
     }
@@ -202,7 +204,7 @@ fn pending_of(
         let copy = as_replicated(&bytes, at(position)).ok_or(StorageError::DamagedEntry {
             node: request.node,
             position,
-            message: "its header ends too early".to_string(),
+            message: "its header is truncated".to_string(),
         })?;
         version = entry.header.stamp.version;
         let entry = Entry {

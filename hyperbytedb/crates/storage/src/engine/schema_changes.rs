@@ -70,7 +70,7 @@ impl Engine {
         ddl::apply::perform(&self.state, &order, change)
     }
 
-    /// Applies an entry of the cluster's agreed order exactly once. Returns the reason if the change was refused, which
+    /// Applies an entry of the Raft log exactly once. Returns the reason if the change was rejected, which
     /// is the same on every node.
     ///
     /// # Errors
@@ -94,13 +94,13 @@ impl Engine {
         ddl::snapshot::install(&self.state, snapshot)
     }
 
-    /// The catalog's position in the agreed order.
+    /// The catalog's position in the Raft log.
     #[must_use]
     pub fn applied(&self) -> Applied {
         self.state.applied.record()
     }
 
-    /// Subscribes to new positions in the agreed order.
+    /// Subscribes to new positions in the Raft log.
     #[must_use]
     pub fn watch_applied(&self) -> watch::Receiver<u64> {
         self.state.applied.watch()

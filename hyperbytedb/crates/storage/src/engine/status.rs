@@ -20,7 +20,7 @@ const WAIT_MAX: Duration = Duration::from_millis(25);
 #[derive(Debug, Clone, Default)]
 pub struct EngineStatus {
     pub unflushed_bytes: usize,
-    /// Bytes at which writers wait, and are then refused.
+    /// Bytes at which writers wait, and are then rejected.
     pub unflushed_bytes_max: usize,
     pub positions: Option<Positions>,
     /// Writes that wait for the WAL.
@@ -56,7 +56,7 @@ pub struct Contents {
     /// A measurement counts once for each retention policy that it is in.
     pub measurements: usize,
     pub series: u64,
-    /// In the database that has most.
+    /// The number of series in the database that has the most.
     pub series_of_one_database: u64,
     pub files: u64,
     pub file_bytes: u64,
@@ -113,14 +113,14 @@ impl Engine {
         }
     }
 
-    /// The number of damaged or missing data files that queries, compactions and the scrubber have found, with the
+    /// The number of corrupt or missing data files that queries, compactions and the scrubber have found, with the
     /// error of the first.
     #[must_use]
     pub fn damaged_files(&self) -> Option<(usize, String)> {
         self.state.data.first_damaged()
     }
 
-    /// The copy of a damaged WAL whose lost entries no node can supply, until somebody removes it.
+    /// The copy of a corrupt WAL whose lost entries no node can supply, until somebody removes it.
     #[must_use]
     pub fn damaged_log(&self) -> Option<std::path::PathBuf> {
         super::damaged_log::kept(&self.state)

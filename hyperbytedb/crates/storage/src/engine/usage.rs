@@ -5,7 +5,7 @@ use crate::inspect::{DatabaseUsage, MeasurementUsage, PolicyUsage, Usage, larges
 use crate::table::Table;
 
 impl Engine {
-    /// The disk usage of the wanted measurements, by database and policy, with the space that is about to be freed.
+    /// The disk usage of the selected measurements, by database and policy, with the space that is about to be freed.
     /// Waits for writes, as queries do.
     #[must_use]
     pub fn usage(&self, wanted: impl Fn(&Table) -> bool) -> Vec<DatabaseUsage> {

@@ -81,7 +81,7 @@ impl Engine {
         };
         target.widens_integers |= options.widens_integers;
         let rejected = match origin {
-            // A migration means the names that it gives.
+            // A migration's names are used as given, without forwarding.
             Origin::Imported => Rejected::default(),
             _ if options.migrated.is_some() => Rejected::default(),
             _ => target.resolve_old_names(&mut batch, options.old_names, self.now_ns()),

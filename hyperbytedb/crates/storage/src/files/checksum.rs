@@ -62,7 +62,7 @@ impl<W: Write> Write for Summed<W> {
     }
 }
 
-/// The offset of the first damaged block; `None` if all blocks are intact.
+/// The offset of the first corrupt block; `None` if all blocks are intact.
 ///
 /// # Errors
 /// When the file cannot be read.

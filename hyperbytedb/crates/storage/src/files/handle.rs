@@ -65,7 +65,7 @@ impl FileHandle {
         before.min(millis)
     }
 
-    /// When its latest row arrived, in milliseconds since 1970. The version of a migrated row does not say.
+    /// When its latest row arrived, in milliseconds since 1970. A migrated row's version does not show that.
     #[must_use]
     pub fn arrived_ms(&self) -> u64 {
         let by_version = self.max_version.millis();

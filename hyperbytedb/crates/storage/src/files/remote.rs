@@ -85,7 +85,7 @@ impl RemoteFile {
     /// `place` is the path of the complete file; `when_whole` is called once it is there.
     ///
     /// # Errors
-    /// When there is no room for the blocks.
+    /// When there is no disk space for the blocks.
     pub fn open(
         remote: Arc<dyn Remote>,
         entry: RemoteEntry,
@@ -119,7 +119,7 @@ impl RemoteFile {
     /// Fetches all missing blocks, after which the file has its final path.
     ///
     /// # Errors
-    /// When a block cannot be fetched or is damaged.
+    /// When a block cannot be fetched or is corrupt.
     pub fn complete(&self) -> io::Result<()> {
         self.fetch(0, self.entry.bytes)
     }
@@ -225,7 +225,7 @@ impl RemoteFile {
         let mut parts = bytes.chunks(BLOCK_BYTES).enumerate();
         if bytes.len() as u64 != length || !parts.all(is_right) {
             let message = format!(
-                "the copy of {} in the bucket is not what was written, between bytes {offset} and {}",
+                "the copy of {} in the bucket has a checksum or length mismatch between bytes {offset} and {}",
                 self.entry.path,
                 offset + length
             );

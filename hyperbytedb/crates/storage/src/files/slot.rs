@@ -1,4 +1,4 @@
-//! The spans of time by which files are cut: partitions, and slots of eight, 64 and more partitions for few rows.
+//! The spans of time by which files are split: partitions, and slots of eight, 64 and more partitions for few rows.
 
 /// The number of slots in the next wider one.
 pub const FAN_OUT: i64 = 8;

@@ -1,4 +1,4 @@
-//! Decides how the rows of a flush are cut into files. Pure.
+//! Decides how the rows of a flush are split into files. Pure.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -11,7 +11,7 @@ const SMALL_MAX: usize = 16;
 /// A partition with at least this many rows gets a file of its own.
 const ROWS_OF_OWN: usize = 8192;
 
-/// The rules for cutting the times of a measurement, in nanoseconds.
+/// The rules for splitting a measurement by time, in nanoseconds.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Cut {
     pub partition_ns: i64,

@@ -231,7 +231,7 @@ fn cut_of(state: &EngineState, table: &Table) -> Cut {
     }
 }
 
-/// Cuts rows by time, keeping their order. Each piece comes with the narrowest slot that contains it.
+/// Splits rows by time, keeping their order. Each part comes with the narrowest slot that contains it.
 fn pieces(rows: Rows, cut: &Cut) -> Vec<(Slot, Rows)> {
     let partition_of = |time: &i64| time.div_euclid(cut.partition_ns);
     let mut partitions: BTreeMap<i64, usize> = BTreeMap::new();

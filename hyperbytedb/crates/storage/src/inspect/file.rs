@@ -53,7 +53,7 @@ pub struct SeriesReport {
 /// Reads the footer of any data file.
 ///
 /// # Errors
-/// When the file is missing, damaged, or not written by HyperbyteDB.
+/// When the file is missing, corrupt, or not written by HyperbyteDB.
 pub fn inspect_file(path: &Path) -> Result<FileReport> {
     let fail = |error: std::io::Error| StorageError::io("cannot open file", path, error);
     let path = path.canonicalize().map_err(fail)?;

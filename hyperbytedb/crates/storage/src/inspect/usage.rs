@@ -74,7 +74,7 @@ pub struct Usage {
 }
 
 impl Usage {
-    /// Adds the files of a measurement, each with a flag that a delete may hide points of it. `longest_ns` is the
+    /// Adds the files of a measurement, each with whether a delete may hide its points. `longest_ns` is the
     /// length of a partition, unless the policy requires shorter ones.
     pub fn add<'a>(
         &mut self,

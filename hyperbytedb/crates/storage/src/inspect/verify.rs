@@ -1,4 +1,4 @@
-//! Verifies every file, to find damage before a query does.
+//! Verifies every file, to find corruption before a query does.
 
 use std::sync::Arc;
 
@@ -81,7 +81,7 @@ impl Inspector {
         }
         Ok(Some(match first_damaged(open.as_ref(), &file.crc32c) {
             Ok(None) => Verdict::Good,
-            Ok(Some(at)) => damaged(format!("not as it was written from byte {at} on")),
+            Ok(Some(at)) => damaged(format!("checksum mismatch at byte {at}")),
             Err(error) => damaged(format!("cannot be read: {error}")),
         }))
     }
@@ -90,7 +90,7 @@ impl Inspector {
 /// Decodes all rows.
 fn read_all(file: Arc<dyn ReadAt>) -> std::result::Result<(), String> {
     let chunks = Chunks::new(file).map_err(|error| error.to_string())?;
-    // The library panics on a damaged Arrow schema.
+    // The library panics on a corrupt Arrow schema.
     let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
     let reader = ParquetRecordBatchReaderBuilder::try_new_with_options(chunks, options)
         .and_then(|builder| builder.build())

@@ -50,7 +50,7 @@ impl SeriesRows {
         self.from as usize..self.to as usize
     }
 
-    /// Passes on the rows that lie in `ranges` of time (rising and apart, both ends included).
+    /// Calls `visit` with the rows that lie in `ranges` of time (sorted and disjoint, both ends included).
     pub fn within(
         &self,
         rows: &Rows,

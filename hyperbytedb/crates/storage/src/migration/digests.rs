@@ -1,4 +1,4 @@
-//! Sums of values by their origin.
+//! Digests of values by their origin.
 
 use std::collections::BTreeMap;
 

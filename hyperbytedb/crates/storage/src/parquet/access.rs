@@ -110,7 +110,7 @@ impl DataFiles {
     /// The parsed footer of a file.
     ///
     /// # Errors
-    /// When the file is missing or damaged; the message names it.
+    /// When the file is missing or corrupt; the message names it.
     pub fn footer(&self, file: &FileEntry) -> Result<Arc<Footer>> {
         let open = || self.opened(file);
         let footer = self.footers.get(&self.local_path(file), &file.path, &open);
@@ -121,7 +121,7 @@ impl DataFiles {
     /// [`DataFiles::series_reader`].
     ///
     /// # Errors
-    /// When the file is missing or damaged; the message names it.
+    /// When the file is missing or corrupt; the message names it.
     pub fn footer_once(&self, file: &FileEntry) -> Result<Arc<Footer>> {
         let open = || self.opened(file);
         let footer = self
@@ -133,7 +133,7 @@ impl DataFiles {
     /// Reads the series of a file one by one.
     ///
     /// # Errors
-    /// When the list of series is damaged; the message names the file.
+    /// When the list of series is corrupt; the message names the file.
     pub fn series_reader(&self, file: &FileEntry, footer: &Footer) -> Result<SeriesReader> {
         let reader = footer.series_reader();
         reader.ok_or_else(|| self.damaged_series(file))
@@ -142,14 +142,14 @@ impl DataFiles {
     /// The error for an unreadable list of series.
     #[must_use]
     pub fn damaged_series(&self, file: &FileEntry) -> StorageError {
-        let message = "its list of series is missing or unreadable";
+        let message = "its series list is missing or unreadable";
         damaged(&self.local_path(file), message)
     }
 
     /// Reads the given rows whose times are in the range (both ends included).
     ///
     /// # Errors
-    /// When the file is missing or damaged.
+    /// When the file is missing or corrupt.
     pub fn read(
         &self,
         file: &FileEntry,
@@ -167,7 +167,7 @@ impl DataFiles {
     /// Reads a whole file against its checksums. A file without checksums is accepted.
     ///
     /// # Errors
-    /// When the file is missing, unreadable or damaged; the message names it.
+    /// When the file is missing, unreadable or corrupt; the message names it.
     pub fn verify(&self, file: &FileEntry) -> Result<()> {
         if file.crc32c.is_empty() {
             return Ok(());
@@ -177,7 +177,7 @@ impl DataFiles {
             match first_damaged(open.as_ref(), &file.crc32c) {
                 Ok(None) => Ok(()),
                 Ok(Some(at)) => {
-                    let message = format!("not as it was written from byte {at} on");
+                    let message = format!("checksum mismatch at byte {at}");
                     Err(StorageError::Damaged { path, message })
                 }
                 Err(error) => Err(StorageError::io("cannot read file", path, error)),
@@ -252,7 +252,7 @@ impl DataFiles {
         checked.inspect_err(|error| self.failed(file, error))
     }
 
-    /// The number of files that were found damaged or missing, with the error of the first.
+    /// The number of files that were found corrupt or missing, with the error of the first.
     #[must_use]
     pub fn first_damaged(&self) -> Option<(usize, String)> {
         self.damaged.first(|path| self.store.path(path))

@@ -1,4 +1,4 @@
-//! Writes a column of 64-bit numbers: its pages, cut by series and encoded so that they compress well, and their index.
+//! Writes a column of 64-bit numbers: its pages, split by series and encoded to compress well, and their index.
 
 use std::cell::OnceCell;
 use std::collections::HashMap;
@@ -46,7 +46,7 @@ pub enum NumberEncoding {
 struct Base(u32);
 
 impl Base {
-    /// The smallest base in which `numbers` numbers have two digits.
+    /// The smallest base in which `numbers` codes have two digits.
     fn of(numbers: usize) -> Self {
         Self(numbers.saturating_sub(1).isqrt() as u32 + 1)
     }

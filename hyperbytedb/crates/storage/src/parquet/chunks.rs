@@ -28,7 +28,7 @@ impl Failures {
         })
     }
 
-    /// Converts an error of the library: tells a damaged file from a failed read.
+    /// Converts an error of the library: distinguishes a corrupt file from a failed read.
     pub fn explain(&self, path: &Path, error: impl Display) -> StorageError {
         match self.0.get() {
             Some(failed) => unreadable(path, failed),

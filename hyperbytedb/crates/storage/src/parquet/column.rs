@@ -21,12 +21,12 @@ use crate::long_work;
 const READ_BYTES: i64 = 1 << 20;
 /// The maximum number of rows for which memory is reserved before they are read.
 const CAPACITY_MAX: u64 = 1 << 20;
-const FEWER_ROWS: &str = "it holds fewer rows than its list of series says";
-/// No page is this large, so a larger size is a sign of damage.
+const FEWER_ROWS: &str = "row count is lower than the series list declares";
+/// No page is this large, so a larger size is a sign of corruption.
 const READ_BYTES_MAX: usize = 1 << 28;
 
-/// Reads the rows (numbered in the whole file, rising and disjoint). Returns `None` if only the Parquet library can
-/// read the column. If the rows are likely to be read `again`, their pages are cached.
+/// Reads the rows (numbered in the whole file, ascending and disjoint). Returns `None` if only the Parquet library can
+/// read the column. With `again`, the pages are cached.
 ///
 /// # Errors
 /// When the file cannot be read or is damaged.
@@ -140,7 +140,7 @@ fn is_readable(metadata: &ParquetMetaData, leaf: usize, data_type: &DataType) ->
             .all(|group| group.column(leaf).compression_codec() == CompressionCodec::ZSTD)
 }
 
-/// Values, with the information which of them are null.
+/// Decoded values and their validity bits.
 struct Values {
     bits: Vec<i64>,
     /// Starts at the first null.
@@ -292,7 +292,7 @@ impl ChunkReader<'_> {
     }
 
     fn dictionary(&self, scratch: &mut Scratch) -> Result<Arc<[i64]>, PageError> {
-        let damaged = PageError::Damaged("a dictionary is missing");
+        let damaged = PageError::Damaged("dictionary page is missing");
         let (Some(at), Some(first)) = (self.dictionary_at, self.places.first()) else {
             return Err(damaged);
         };
@@ -321,7 +321,7 @@ impl ChunkReader<'_> {
         let of_page = self.rows_of(page);
         if of_page.end.checked_sub(of_page.start) != Some(length as u64) {
             return Err(PageError::Damaged(
-                "a page has other rows than the index says",
+                "page row count does not match the page index",
             ));
         }
         let first = rows.partition_point(|rows| rows.end <= of_page.start);
@@ -418,7 +418,7 @@ fn append_nullable(parts: &[Range<usize>], levels: &[u32], values: &[i64], out: 
 }
 
 fn header_of(bytes: &[u8]) -> Result<(Header, &[u8]), PageError> {
-    let damaged = PageError::Damaged("the header of a page is damaged");
+    let damaged = PageError::Damaged("page header is corrupt");
     let Some(header) = Header::read(bytes) else {
         return Err(damaged);
     };
@@ -437,7 +437,7 @@ fn end_of(page: &PageLocation) -> i64 {
 fn read_at(file: &dyn ReadAt, bytes: Range<i64>, out: &mut Vec<u8>) -> Result<(), PageError> {
     let length = usize::try_from(bytes.end.saturating_sub(bytes.start));
     let (Ok(from), Ok(length @ ..=READ_BYTES_MAX)) = (u64::try_from(bytes.start), length) else {
-        return Err(PageError::Damaged("the index of the pages is damaged"));
+        return Err(PageError::Damaged("page index is corrupt"));
     };
     out.clear();
     out.resize(length, 0);

@@ -48,7 +48,7 @@ impl DamagedFiles {
         self.0.lock().remove(path);
     }
 
-    /// The number of damaged files, with the error of the first. `place_of` returns the local path of a file.
+    /// The number of corrupt files, with the error of the first. `place_of` returns the local path of a file.
     pub fn first(&self, place_of: impl Fn(&str) -> std::path::PathBuf) -> Option<(usize, String)> {
         let mut damaged = self.0.lock();
         damaged.retain(|path, held| identity(&place_of(path)) == held.file);

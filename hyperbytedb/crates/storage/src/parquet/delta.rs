@@ -22,7 +22,7 @@ const MINIBLOCKS: usize = BLOCK / MINIBLOCK;
 /// for pages of several series, since a jump spoils a whole block.
 const SMALL: usize = 128;
 
-/// The average distance between jumps from which on large blocks are worthwhile.
+/// The minimum average distance between jumps for large blocks to be worthwhile.
 const JUMPS_APART: usize = 4_096;
 
 /// The offset and width that suit most differences of a page.

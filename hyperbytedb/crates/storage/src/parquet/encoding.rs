@@ -63,7 +63,7 @@ fn candidates(data_type: &DataType) -> &'static [ColumnEncoding] {
 /// The encoding that makes the column smallest, estimated from some of its pages.
 ///
 /// # Errors
-/// When Parquet refuses to write them.
+/// When Parquet fails to write them.
 pub fn choose(
     column: &ColumnDescPtr,
     values: &ArrayRef,

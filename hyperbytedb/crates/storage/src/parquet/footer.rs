@@ -118,7 +118,7 @@ impl Footer {
             })
     }
 
-    /// Calls `visit` for each wanted series of the file (without a set, for all) in the order of rows.
+    /// Calls `visit` for each selected series of the file (without a set, for all) in the order of rows.
     pub fn visit_ranges(
         &self,
         index: &SeriesIndex,
@@ -314,11 +314,11 @@ fn read_footer(
             (!walk.is_damaged).then(|| (SeriesList::default(), walk.sorted, intervals))
         }),
     };
-    let (series, sorted, intervals) =
-        listed.ok_or_else(|| damaged(path, "its list of series is missing or unreadable"))?;
+    let (series, sorted, intervals) = listed
+        .ok_or_else(|| damaged(path, "series list in the footer is missing or unreadable"))?;
     let intervals = match intervals {
         Some(intervals) => {
-            intervals.ok_or_else(|| damaged(path, "its list of intervals is unreadable"))?
+            intervals.ok_or_else(|| damaged(path, "interval list in the footer is unreadable"))?
         }
         // Older files have none.
         None => Intervals::default(),
@@ -353,7 +353,7 @@ fn read_footer(
 struct Spans {
     reader: SeriesReader,
     last_key: Vec<u8>,
-    /// Whether the keys rise.
+    /// Whether the keys are in ascending order.
     sorted: bool,
     is_damaged: bool,
 }

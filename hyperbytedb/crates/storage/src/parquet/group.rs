@@ -20,7 +20,7 @@ use crate::files::PendingFile;
 use crate::rows::{Column, ColumnId, Rows, Versions, data_type_of};
 use crate::series::decode_key;
 
-/// The number of rows from which on a group is written if it takes too much memory. A smaller one is moved to a scratch
+/// A group that takes too much memory is written if it has at least this many rows. A smaller one is moved to a scratch
 /// file.
 const ROWS_LEAST: usize = 65_536;
 
@@ -113,7 +113,8 @@ impl Group {
     /// # Errors
     /// When the file cannot be written.
     pub fn spill(&mut self, pending: &PendingFile) -> Result<()> {
-        let fail = |error| StorageError::io("cannot write rows beside", pending.target(), error);
+        let fail =
+            |error| StorageError::io("cannot write the scratch file for", pending.target(), error);
         let spill = match &mut self.spill {
             Some(spill) => spill,
             none => none.insert(Spill::new(pending.scratch()?)),
@@ -142,7 +143,7 @@ impl Group {
     }
 
     fn read(&self, place: &Place) -> std::result::Result<ArrayRef, ParquetError> {
-        let none = || io::Error::other("a row group has lost its columns");
+        let none = || io::Error::other("scratch file of the row group is missing");
         let read = self.spill.as_ref().ok_or_else(none);
         let read = read.and_then(|spill| spill.read(place));
         read.map_err(|error| ParquetError::External(Box::new(error)))

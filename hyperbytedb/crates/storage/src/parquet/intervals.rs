@@ -76,7 +76,7 @@ struct Finder {
     found: Vec<RelativeProgression>,
     rows: usize,
     last_time: i64,
-    /// The times do not rise, or form no progressions.
+    /// The times are not ascending, or form no progressions.
     irregular: bool,
 }
 

@@ -5,7 +5,7 @@ use std::ops::Range;
 use super::PAGE_ROWS;
 use super::series_ranges::SeriesRange;
 
-/// Cuts the rows from `start` to `end` of a file into pages, counted from `start`. A series with many rows gets its own
+/// Splits rows `start` to `end` of a file into pages, counted from `start`. A series with many rows gets its own
 /// pages, which contain neither jumps to other values nor times of other series; series with few rows share pages.
 #[must_use]
 pub fn pages(ranges: &[SeriesRange], start: usize, end: usize) -> Vec<Range<usize>> {

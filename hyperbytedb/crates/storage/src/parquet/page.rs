@@ -22,7 +22,7 @@ pub enum PageError {
 const PAGE_BYTES_MAX: usize = 1 << 28;
 /// Larger buffers are not kept for reuse.
 const KEPT_BYTES_MAX: usize = 1 << 20;
-/// The number of scratches that are kept. Additional concurrent readers create their own.
+/// The maximum size of the buffer pool. Additional concurrent readers create their own.
 const SCRATCHES_MAX: usize = 16;
 /// The maximum depth of nested structures in a header.
 const DEPTH_MAX: usize = 8;
@@ -190,13 +190,13 @@ pub struct Scratch {
 static SCRATCHES: Mutex<Vec<Scratch>> = Mutex::new(Vec::new());
 
 impl Scratch {
-    /// Returns a scratch that was given back, or a new one.
+    /// Takes buffers from the pool, or creates new ones.
     #[must_use]
     pub fn take() -> Self {
         SCRATCHES.lock().pop().unwrap_or_default()
     }
 
-    /// Keeps the scratch for reuse.
+    /// Returns the buffers to the pool.
     pub fn give_back(mut self) {
         if self.plain.capacity() > KEPT_BYTES_MAX {
             self.plain = Vec::new();
@@ -219,7 +219,7 @@ impl Scratch {
 
     /// The part of a page after its levels, decompressed.
     fn plain<'a>(&'a mut self, header: &Header, body: &'a [u8]) -> Result<&'a [u8], PageError> {
-        let damaged = PageError::Damaged("a page is not as long as its header says");
+        let damaged = PageError::Damaged("page length does not match the page header");
         let Some(packed) = body.get(header.levels..) else {
             return Err(damaged);
         };
@@ -237,7 +237,7 @@ impl Scratch {
             };
             self.plain.reserve(length);
             let unpacked = decompressor.decompress_to_buffer(packed, &mut self.plain);
-            unpacked.map_err(|_| PageError::Damaged("a page cannot be decompressed"))?;
+            unpacked.map_err(|_| PageError::Damaged("cannot decompress page"))?;
         }
         if self.plain.len() == length {
             Ok(&self.plain)
@@ -254,7 +254,7 @@ impl Scratch {
         let plain = self.plain(header, body)?;
         let mut values = Vec::new();
         plain_values(plain, header.values, &mut values)
-            .ok_or(PageError::Damaged("a dictionary is too short"))?;
+            .ok_or(PageError::Damaged("dictionary page is truncated"))?;
         Ok(values)
     }
 
@@ -271,7 +271,7 @@ impl Scratch {
         if header.nulls == 0 {
             return Ok(None);
         }
-        let damaged = || PageError::Damaged("the levels of a page are damaged");
+        let damaged = || PageError::Damaged("definition levels of a page are corrupt");
         self.levels.clear();
         let levels = body.get(..header.levels).ok_or_else(damaged)?;
         hybrid::decode(levels, 1, wanted, &mut self.levels).ok_or_else(damaged)?;
@@ -290,7 +290,7 @@ impl Scratch {
         wanted: usize,
         out: &mut Vec<i64>,
     ) -> Result<(), PageError> {
-        let damaged = || PageError::Damaged("the values of a page are damaged");
+        let damaged = || PageError::Damaged("page values are corrupt");
         let packing = header.packing().ok_or_else(damaged)?;
         let present = header
             .values

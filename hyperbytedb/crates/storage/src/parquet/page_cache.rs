@@ -10,7 +10,7 @@ use quick_cache::sync::{Cache, DefaultLifecycle};
 use super::PAGE_ROWS;
 use super::numbers::Numbers;
 
-/// Names cached numbers. `file` comes from [`super::dictionaries::Dictionaries::number`].
+/// Identifies a cache entry. `file` comes from [`super::dictionaries::Dictionaries::number`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Key {
     /// The page at an offset.

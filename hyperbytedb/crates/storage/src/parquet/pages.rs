@@ -109,7 +109,7 @@ impl Pages {
     /// The chunk, with the bounds of each page and of all pages.
     ///
     /// # Errors
-    /// When the library refuses the metadata.
+    /// When the library rejects the metadata.
     pub fn close(
         self,
         column: &ColumnDescPtr,

@@ -30,11 +30,11 @@ const ROWS_RESERVED_MAX: u64 = 1 << 20;
 /// The purpose of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reading {
-    /// For a query that does not merge them. All rows get the file's highest version.
+    /// For a query that does not merge rows. All rows get the file's highest version.
     Values,
-    /// For a query that merges them: with their versions.
+    /// For a query that merges rows: with their versions.
     Versions,
-    /// For work in the background: with their versions, and past the page cache.
+    /// For background work: with versions, bypassing the page cache.
     Once,
 }
 
@@ -227,7 +227,7 @@ impl FileReader<'_> {
                 times.extend_from_slice(own);
                 unknown = others;
             }
-            // The rows belong to one series, so their times rise.
+            // The rows belong to one series, so their times are ascending.
             let from = times[start..].partition_point(|at| *at < time.0);
             let to = times[start..].partition_point(|at| *at <= time.1);
             times.truncate(start + to);
@@ -266,13 +266,13 @@ impl FileReader<'_> {
             return Ok(None);
         }
         let Some(array) = self.arrays(&["time".to_string()], chosen)?.pop().flatten() else {
-            return Err(damaged(self.path, "its column time is missing"));
+            return Err(damaged(self.path, "time column is missing"));
         };
         let times = array
             .as_primitive_opt::<TimestampNanosecondType>()
-            .ok_or_else(|| damaged(self.path, "its column time is no timestamp"))?;
+            .ok_or_else(|| damaged(self.path, "time column does not have a timestamp type"))?;
         if times.len() as u64 != expected {
-            let message = "it holds fewer rows than its list of series says";
+            let message = "row count is lower than the series list declares";
             return Err(damaged(self.path, message));
         }
         Ok(Some(times.clone()))

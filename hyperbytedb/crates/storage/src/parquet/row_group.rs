@@ -22,7 +22,7 @@ use super::{PAGE_ROWS, ROW_GROUP_ROWS, TAG_PAGE_ROWS, tags};
 /// Starts a file of row groups.
 ///
 /// # Errors
-/// When Parquet refuses the schema, or the file cannot be written.
+/// When Parquet rejects the schema, or the file cannot be written.
 pub fn begin<W: Write + Send>(
     out: W,
     schema: &SchemaRef,
@@ -55,7 +55,7 @@ impl Schemas {
 /// Writes a row group with the given pages. Requests its columns one by one, and frees each after writing it.
 ///
 /// # Errors
-/// When Parquet refuses a column, or the file cannot be written.
+/// When Parquet rejects a column, or the file cannot be written.
 pub fn write<W: Write + Send>(
     writer: &mut SerializedFileWriter<W>,
     schemas: &Schemas,
@@ -85,7 +85,7 @@ pub fn write<W: Write + Send>(
         }
         let field = schemas.arrow.field(at);
         let mut writer = column_writer(field, encoding, page_rows)?;
-        // In portions, since the library allocates memory for all rows that it gets at once.
+        // In batches, since the library allocates memory for all rows that it gets at once.
         for start in (0..values.len()).step_by(TAG_PAGE_ROWS) {
             let portion = values.slice(start, TAG_PAGE_ROWS.min(values.len() - start));
             for leaf in compute_leaves(field, &portion)? {

@@ -33,7 +33,7 @@ pub struct Span {
     pub max_time: i64,
 }
 
-/// The series of one file in the order of rows, as listed in its footer. Keys lie end to end: a series costs its key
+/// The series of one file in the order of rows, as listed in its footer. Keys are contiguous: a series costs its key
 /// and 32 bytes.
 #[derive(Debug, Default)]
 pub struct SeriesList {
@@ -85,7 +85,7 @@ impl SeriesList {
         (0..self.count()).map(|at| self.span(at))
     }
 
-    /// The index of a key in a list with rising keys.
+    /// The index of a key in a list with sorted keys.
     #[must_use]
     pub fn find(&self, key: &[u8]) -> Option<usize> {
         let (mut from, mut to) = (0, self.count());
@@ -100,7 +100,7 @@ impl SeriesList {
         None
     }
 
-    /// Returns true if the keys rise.
+    /// Returns true if the keys are in ascending order.
     #[must_use]
     pub fn is_sorted(&self) -> bool {
         (1..self.count()).all(|at| self.key(at - 1) < self.key(at))

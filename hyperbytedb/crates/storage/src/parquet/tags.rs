@@ -23,7 +23,7 @@ const DICTIONARY_BYTES_MAX: usize = 1 << 20;
 /// Longer values are not stored as bounds, since they would make footers large.
 const BOUND_BYTES_MAX: usize = 64;
 
-/// Writes the column in pages of `page_rows` rows; `None` if it is no column of tags, or has too many values.
+/// Writes the column in pages of `page_rows` rows; `None` if it is not a tag column, or has too many values.
 ///
 /// # Errors
 /// When zstd fails, or a page is too large for the format.

@@ -1,5 +1,5 @@
-//! Spares readers the merge of sources that overlap in time but have no point in common. That is the usual case:
-//! clients write side by side, so each flush ends with some times that the next one begins with.
+//! Lets readers skip the merge of sources that overlap in time but have no point in common. That is the usual case:
+//! clients write concurrently, so each flush ends with some timestamps that the next one begins with.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -15,7 +15,7 @@ use crate::table::overlaps::{Overlap, SourceId};
 const EXAMINED_ROWS_MAX: u64 = 32_000_000;
 
 impl ReadView {
-    /// Removes the windows in which an earlier reader has found no point twice.
+    /// Removes the windows in which an earlier reader found no duplicate points.
     pub fn skip_known_overlaps(&mut self) {
         let has_duplicates =
             |time: &(i64, i64)| self.table.overlaps.has_duplicates(&self.overlap(*time));
@@ -94,7 +94,7 @@ impl ReadView {
     }
 }
 
-/// Returns true if two lists of rising times share one. Sources take turns in long stretches, which are skipped whole.
+/// Returns true if two sorted lists share a timestamp. Long stretches from one source are skipped in one step.
 fn have_common_time<'a>(lists: impl Iterator<Item = &'a [i64]>) -> bool {
     // Slices are ordered by their first time.
     let mut lists: BinaryHeap<Reverse<&[i64]>> = lists.map(Reverse).collect();

@@ -96,7 +96,7 @@ impl FilePart {
         self.chosen.iter().all(|chosen| chosen.times.is_some())
     }
 
-    /// Selects some of the rows: `places` are their rising positions in the part, and `times` the times of all its
+    /// Selects some of the rows: `places` are their ascending positions in the part, and `times` the times of all its
     /// rows.
     #[must_use]
     pub fn rows_at(&self, places: &[u32], times: &[i64]) -> FilePart {
@@ -209,7 +209,7 @@ impl ReadView {
         Ok(self.retyped.resolve(rows, columns))
     }
 
-    /// The selected rows of a file, cut into parts of about `rows_max` rows that can be
+    /// The selected rows of a file, split into parts of about `rows_max` rows that can be
     /// read one by one.
     ///
     /// # Errors

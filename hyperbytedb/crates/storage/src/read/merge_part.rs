@@ -33,7 +33,7 @@ pub struct MergePart {
     pub rows: u64,
 }
 
-/// The files and windows of a view, by the way in which they are read.
+/// The files and windows of a view, grouped by how they are read.
 #[derive(Debug, Default)]
 pub struct ReadPlan {
     /// Files that overlap with others, in parts that are read and merged one by one.
@@ -81,7 +81,7 @@ impl ReadView {
         }
     }
 
-    /// Divides the rows that are read from files into parts of about `rows_max` rows.
+    /// Splits the rows that are read from files into parts of about `rows_max` rows.
     ///
     /// # Errors
     /// When a file is missing or damaged.

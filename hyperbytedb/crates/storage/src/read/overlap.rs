@@ -91,7 +91,7 @@ fn join(mut windows: Vec<(i64, i64)>) -> Vec<(i64, i64)> {
     joined
 }
 
-/// Cuts a range of time into slices of equal length; the last one may be shorter.
+/// Splits a range of time into slices of equal length; the last one may be shorter.
 pub fn even_slices((low, high): (i64, i64), pieces: u64) -> Vec<(i64, i64)> {
     let span = i128::from(high) - i128::from(low) + 1;
     let step = (span / i128::from(pieces.max(1))).max(1);

@@ -12,7 +12,7 @@ use crate::series::tag_index::SeriesSet;
 pub struct RunPart {
     /// The whole run.
     pub run: SortedRun,
-    /// The selected rows, in rising order.
+    /// The selected rows, in ascending order.
     pub ranges: Vec<Range<usize>>,
     pub rows: u64,
 }

@@ -30,7 +30,7 @@ pub type KeyOf<'a> = &'a dyn Fn(SeriesId) -> Vec<u8>;
 /// Returns true if the series of a key is wanted.
 pub type KeyTest<'a> = &'a dyn Fn(&[u8]) -> bool;
 
-/// The sources and options of a walk.
+/// The sources and options of a merge.
 pub struct Walk<'a> {
     pub data: &'a DataFiles,
     pub files: &'a [Arc<FileHandle>],
@@ -55,21 +55,21 @@ const ROWS_MIN: u64 = 256;
 
 /// Merged rows of some series.
 pub struct Portion {
-    /// Rising. The first key may be the last one of the previous portion.
+    /// Ascending. The first key may be the last one of the previous batch.
     pub keys: Vec<Vec<u8>>,
     /// Sorted, with each (series, time) once. The id of a series is its position in `keys`.
     pub rows: Rows,
 }
 
-/// A walk in progress.
+/// A merge in progress.
 pub struct SeriesWalk<'a> {
     walk: Walk<'a>,
     sources: Vec<Source<'a>>,
-    /// The remaining slices of a series that is cut by time.
+    /// The remaining slices of a series that is split by time.
     cut: Option<Cut>,
 }
 
-/// A source, with the position of the walk in it.
+/// A source, with the current position in it.
 enum Source<'a> {
     File {
         file: &'a FileEntry,
@@ -189,7 +189,7 @@ impl<'a> SeriesWalk<'a> {
         Ok((!keys.is_empty()).then_some((keys, found, self.walk.time)))
     }
 
-    /// The lowest key that the walk has not passed yet.
+    /// The lowest key that has not been merged yet.
     fn next_key(&self) -> Option<Vec<u8>> {
         let series = self.sources.iter().filter_map(Source::current);
         series.map(|(key, _)| key).min().map(<[u8]>::to_vec)
@@ -204,7 +204,7 @@ impl<'a> SeriesWalk<'a> {
         found.collect()
     }
 
-    /// Cuts the times of a series along the bounds of its pages, into slices with about as many rows as are read at
+    /// Splits the times of a series along the bounds of its pages, into slices with about as many rows as are read at
     /// once.
     fn slices(&self, found: &[Found]) -> Vec<(i64, i64)> {
         let mut pages: Vec<(i64, u64)> = Vec::new();
@@ -413,7 +413,7 @@ fn range_of(span: Span) -> Range<usize> {
     span.first_row as usize..(span.first_row + span.rows) as usize
 }
 
-/// The tombstones that hide points of a portion, with the series that they match.
+/// The tombstones that hide points of a batch, with the series that they match.
 struct Hidden<'a> {
     tombstones: Vec<(&'a DatabaseTombstone, SeriesSet)>,
     columns: &'a [ColumnDef],

@@ -147,7 +147,7 @@ impl Sources<'_> {
         let dropped = self.tombstones.iter().map(|held| &held.stone);
         let dropped = dropped.filter(|own| own.fields().is_some() && own.concerns_file(file));
         let dropped: Vec<&Arc<DatabaseTombstone>> = dropped.collect();
-        // A field that every row has stands for the rows.
+        // If a remaining field has no nulls, every row has a visible value.
         let has_others = file.columns.iter().any(|own| {
             !dropped.iter().any(|stone| stone.has_field(&own.name))
                 && is_complete(&footer, &own.physical) == Some(true)
@@ -166,7 +166,7 @@ impl Sources<'_> {
         let rows = self
             .data
             .read(file, &footer, &[], (&chosen, self.time), Reading::Once)?;
-        // In the order of the file, where ids may not rise.
+        // In the order of the file, where ids need not be ascending.
         for (id, part) in rows.by_series() {
             if self.has_visible(&rows, id, part.start, part.end) {
                 found.insert(id);

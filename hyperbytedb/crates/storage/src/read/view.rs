@@ -120,7 +120,7 @@ impl ReadView {
             .copied()
     }
 
-    /// The merged rows of the windows, in portions that each contain whole ranges of time. Only the given columns are
+    /// The merged rows of the windows, in batches that each contain whole ranges of time. Only the given columns are
     /// read.
     pub fn merged<'a>(
         &'a self,
@@ -131,7 +131,7 @@ impl ReadView {
             .map(move |slice| self.merge_slice(slice, columns))
     }
 
-    /// The windows, cut so that merging one slice takes bounded memory.
+    /// The windows, split so that merging one slice takes bounded memory.
     #[must_use]
     pub fn merge_slices(&self) -> Vec<(i64, i64)> {
         self.slices_of(&self.windows)
@@ -144,7 +144,7 @@ impl ReadView {
         windows.flat_map(|window| self.slices(*window)).collect()
     }
 
-    /// All rows of the view, merged, in portions: for tests and repairs.
+    /// All rows of the view, merged, in batches: for tests and repairs.
     pub fn rows<'a>(&'a self, columns: &'a [ColumnId]) -> impl Iterator<Item = Result<Rows>> + 'a {
         self.slices(self.time)
             .into_iter()
@@ -190,7 +190,7 @@ impl ReadView {
         self.extent(self.time).1
     }
 
-    /// The times at which the view has rows, cut into `pieces` slices of equal length.
+    /// The times at which the view has rows, split into `pieces` slices of equal length.
     #[must_use]
     pub fn cut(&self, pieces: u64) -> Vec<(i64, i64)> {
         let (bounds, _) = self.extent(self.time);
@@ -316,7 +316,7 @@ impl ReadView {
         sources.present(series)
     }
 
-    /// The same view, restricted to some series. It keeps its windows, so that a reader can go on with its plan.
+    /// The same view, restricted to some series. It keeps its windows, so that a reader can continue with its plan.
     #[must_use]
     pub fn of(&self, series: SeriesSet) -> ReadView {
         let mut view = self.clone();

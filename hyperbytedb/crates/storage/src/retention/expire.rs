@@ -20,7 +20,7 @@ use crate::table::tombstone::DatabaseTombstone;
 pub(crate) enum Gone {
     /// Files whose points are all deleted.
     Deleted,
-    /// These, and files whose points have all expired.
+    /// Files whose points are all deleted or all expired.
     DeletedOrExpired,
 }
 
@@ -33,12 +33,12 @@ pub(crate) struct Expired {
     pub next_ns: Option<i64>,
 }
 
-/// Removes such files of all tables, and returns the first error: a damaged file does not stop the removal in other
+/// Removes such files of all tables, and returns the first error: a corrupt file does not stop the removal in other
 /// tables.
 pub(crate) fn expire(state: &EngineState, gone: Gone) -> (Expired, Result<()>) {
     let _one_at_a_time = state.retention.running.lock();
     if state.compaction.is_halted() {
-        let message = "files are removed again after a restart: the catalog could not be written";
+        let message = "file removal is suspended until restart: the catalog could not be written";
         let error = StorageError::Stopped(message.into());
         return (Expired::default(), Err(error));
     }
@@ -149,7 +149,7 @@ fn gone_of(state: &EngineState, table: &Table, gone: Gone) -> (Files, Option<i64
     (files.into_iter().cloned().collect(), next_ns)
 }
 
-/// Settles deletes again that an unreadable file held up: the file may have been removed or restored since.
+/// Retries deletes that an unreadable file blocked: the file may have been removed or restored since.
 fn settle_held_up(state: &EngineState, tables: &[Arc<Table>]) {
     for table in tables {
         let held_up: Vec<Arc<DatabaseTombstone>> = {

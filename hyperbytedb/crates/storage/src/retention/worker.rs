@@ -6,7 +6,7 @@ use crate::orphans;
 use crate::retention::{Gone, expire};
 use crate::state::EngineState;
 
-/// The minimum interval between two searches without a request.
+/// The minimum interval between two unrequested checks.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Removes files when they expire, after a policy was changed or a delete has hidden all their points, and at

@@ -38,7 +38,7 @@ where
 }
 
 fn no_way(from: &DataType, to: &DataType) -> ArrowError {
-    ArrowError::CastError(format!("{from} cannot become {to}"))
+    ArrowError::CastError(format!("cannot cast {from} to {to}"))
 }
 
 /// The values of `first`, or those of `second` where `first` has none.

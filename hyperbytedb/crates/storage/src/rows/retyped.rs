@@ -124,7 +124,7 @@ impl Retyped {
         fields.any(|columns| columns.iter().filter(|id| has(**id)).count() > 1)
     }
 
-    /// All columns of those among some columns' fields that have several.
+    /// All stored columns of the multi-type fields to which the given columns belong.
     #[must_use]
     pub fn competitors(&self, columns: &[ColumnId]) -> Vec<ColumnId> {
         let declared = self.declared.iter();
@@ -148,7 +148,7 @@ impl Retyped {
         Cow::Owned(sources)
     }
 
-    /// Turns rows with the [sources](Self::sources_of) of some columns into rows with these columns.
+    /// Turns rows with the [sources](Self::source_columns) of some columns into rows with these columns.
     #[must_use]
     pub fn resolve(&self, rows: Rows, columns: &[ColumnId]) -> Rows {
         let mut rows = self.cast(rows);
@@ -159,7 +159,8 @@ impl Retyped {
         rows
     }
 
-    /// Removes overwritten values, and gives each field with a declared type one column of it. The result must not be merged again.
+    /// Removes overwritten values, and gives each field with a declared type one column of that type. The result must
+    /// not be merged again.
     #[must_use]
     pub fn cast(&self, mut rows: Rows) -> Rows {
         for field in &self.declared {

@@ -227,7 +227,7 @@ impl SeriesIndex {
         let Some(values) = self.index().values(key) else {
             return found;
         };
-        // Single series are sorted together first: a set is built faster from rising numbers.
+        // Single series are sorted together first: a set is built faster from ascending ids.
         let mut lone = Vec::new();
         pattern.visit(values, &mut |postings| match postings {
             crate::series::tag_index::Postings::One(id) => lone.push(*id),

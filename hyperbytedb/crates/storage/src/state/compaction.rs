@@ -25,7 +25,7 @@ pub(crate) struct Compaction {
     freed: Condvar,
     /// Files that could not be read, by path, with the time of the failure.
     damaged: Mutex<HashMap<String, Instant>>,
-    /// Skipped tables, with the start and the length of the pause.
+    /// Skipped tables, with the start and the length of the backoff.
     put_off: Mutex<HashMap<TableName, (Instant, Duration)>>,
     throttle: Mutex<Option<Instant>>,
 }

@@ -25,12 +25,12 @@ pub(crate) struct Unsettled {
     done: Sender<Result<()>>,
 }
 
-/// Passes deletes to the thread that settles them, in order.
+/// Passes deletes to the thread that cleans up the index, in order.
 pub(crate) struct Deletes {
     /// `None` ends the thread.
     queue: Sender<Option<Unsettled>>,
     stopped: AtomicBool,
-    /// The unsettled deletes, by their order of arrival.
+    /// The pending deletes, by their order of arrival.
     unsettled: Mutex<BTreeSet<u64>>,
     settled: Condvar,
 }
@@ -45,11 +45,11 @@ impl Deletes {
         }
     }
 
-    /// Schedules a delete to be settled, and waits for that for a limited time: with few series it is settled before
-    /// anybody can ask for them.
+    /// Schedules the index cleanup of a delete, and waits for it for a limited time: with few series it is complete
+    /// before anybody can query them.
     ///
     /// # Errors
-    /// When a file is damaged or the catalog cannot be written.
+    /// When a file is corrupt or the catalog cannot be written.
     pub fn settle(
         &self,
         stone: Arc<DatabaseTombstone>,
@@ -59,7 +59,7 @@ impl Deletes {
         let (done, outcome) = bounded(1);
         let ticket = {
             let mut unsettled = self.unsettled.lock();
-            // It only has to be higher than all unsettled ones.
+            // It only has to be higher than all pending ones.
             let ticket = unsettled.last().map_or(0, |last| last + 1);
             unsettled.insert(ticket);
             ticket
@@ -70,7 +70,7 @@ impl Deletes {
             ticket,
             done,
         };
-        // Without the thread the engine is stopping, and the next start settles the delete.
+        // Without the thread the engine is stopping, and the next start does the cleanup.
         let _stopped = self.queue.send(Some(unsettled));
         outcome.recv_timeout(wait).unwrap_or(Ok(()))
     }
@@ -93,7 +93,7 @@ impl Deletes {
         let _gone = unsettled.done.send(outcome);
     }
 
-    /// Waits until all earlier deletes are settled, or until `most` has passed.
+    /// Waits until all earlier deletes are cleaned up, or until `most` has passed.
     pub fn wait(&self, most: Duration) {
         let until = Instant::now() + most;
         let mut unsettled = self.unsettled.lock();

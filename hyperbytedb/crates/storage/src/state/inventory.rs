@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use crate::digest::cache::DigestCache;
 use crate::files::PurgeQueue;
 
-/// The numbers, sums and leftovers of data files.
+/// File ids, digests, and files that await removal.
 pub(crate) struct Inventory {
     /// The number of the last file.
     pub last_id: AtomicU64,
@@ -17,7 +17,7 @@ pub(crate) struct Inventory {
     pub purge: PurgeQueue,
     /// Orphaned files, which may still hold points.
     pub orphans: Mutex<Vec<String>>,
-    /// Sums of files, for comparison with other nodes.
+    /// Digests of files, for comparison with other nodes.
     pub digests: DigestCache,
 }
 

@@ -1,4 +1,4 @@
-//! The state that a node of a cluster has beyond that of a node alone.
+//! The state that only cluster nodes have.
 
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
@@ -11,7 +11,7 @@ use crate::wal::{Ring, Watermarks};
 pub(crate) struct OwnFeed {
     pub config: FeedConfig,
     pub ring: Mutex<Ring>,
-    /// Own entries up to this one have reached all other nodes, or are kept for them elsewhere.
+    /// Local entries up to this one have reached all other nodes, or are kept for them elsewhere.
     pub acknowledged: AtomicU64,
 }
 

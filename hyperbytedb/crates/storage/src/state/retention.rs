@@ -41,7 +41,7 @@ impl EngineState {
         let record = stored.unwrap_or_else(|| {
             let tables = self.tables();
             let versions = tables.iter().map(|table| table.read().max_version());
-            // The versions of migrated points are no times.
+            // The versions of migrated points are not timestamps.
             let migration = self
                 .schema
                 .read()

@@ -1,7 +1,7 @@
 //! The columns of a measurement: one for each type in which a field was written.
 //!
 //! A column whose field was dropped stays, since files and memory may still have its hidden values. Until another write
-//! uses it, nobody is told about it, and its type does not count.
+//! uses it, it is not listed, and its type does not count.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -115,7 +115,7 @@ impl TableInner {
             })
     }
 
-    /// The files with a column that have values which a delete is too early to hide, in this column or another.
+    /// The files that contain a column and have values newer than a delete, in this column or another.
     pub(crate) fn files_with_later<'a>(
         &'a self,
         column: ColumnId,

@@ -1,11 +1,11 @@
-//! Remembers whether sources that overlap in time have a point in common. Sources never change, so a finding holds as
+//! Remembers whether sources that overlap in time have a point in common. Sources never change, so a result holds as
 //! long as they exist.
 
 use std::collections::VecDeque;
 
 use parking_lot::Mutex;
 
-/// The number of findings that a table keeps: those of a few views.
+/// The number of results that a table keeps: those of a few views.
 const FINDINGS_MAX: usize = 64;
 
 /// A file or a run, by a number that is never reused.

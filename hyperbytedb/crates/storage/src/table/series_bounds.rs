@@ -16,7 +16,7 @@ impl SeriesBounds {
         self.0.lock().remove(database);
     }
 
-    /// Returns true if a database has room for `more` series, without counting the existing ones.
+    /// Returns true if a database has capacity for `more` series; counts the existing ones only near the limit.
     pub fn surely_fit(&self, schema: &Schema, database: &str, more: usize, limit: usize) -> bool {
         let mut bounds = self.0.lock();
         // A database that was dropped and created again is counted again when necessary.

@@ -14,12 +14,12 @@
 //!
 //! 1. `ddl::delete` commits the tombstone to the catalog and adds it to the tables, between two group commits. From
 //!    then on reads, flushes and compactions leave out what it hides.
-//! 2. A background thread removes the series that have no points left from the index; the code calls this settling. The
+//! 2. A background thread removes the series that have no points left from the index (the index cleanup). The
 //!    statement waits only briefly for it. Statements that list series wait for it, up to a minute.
 //! 3. The space is reclaimed. The retention worker removes files that are hidden completely, and `compaction::clean`
 //!    rewrites the others. Each file records the sequence number of the last tombstone applied to it (`clean_seq`), so
 //!    it is not checked against that tombstone again.
-//! 4. A flush discards the tombstone once it is settled and nothing that it hides is left in the WAL, in memory or in a
+//! 4. A flush discards the tombstone once the index is clean and nothing it hides is left in the WAL, in memory or in a
 //!    file (`flush::commit`).
 //!
 //! Discarding a tombstone too early would bring deleted points back. In a cluster it therefore also waits until the
@@ -181,7 +181,7 @@ impl DatabaseTombstone {
         self.held_up.store(true, Ordering::Release);
     }
 
-    /// Returns true if a file held it up since the last call.
+    /// Returns true if a file blocked the cleanup since the last call.
     #[must_use]
     pub fn take_held_up(&self) -> bool {
         self.held_up.swap(false, Ordering::AcqRel)
@@ -318,7 +318,7 @@ impl Tombstones {
         }
     }
 
-    /// Tells the deletes of fields about a column.
+    /// Registers a column with the tombstones that drop its field.
     pub fn add_column(&mut self, id: ColumnId, column: &ColumnDef) {
         for held in &mut self.0 {
             let is_dropped = held.stone.fields().is_some() && held.stone.has_field(&column.name);

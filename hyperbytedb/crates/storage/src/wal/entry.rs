@@ -2,7 +2,7 @@
 //!
 //! An entry is one accepted batch, or a marker. Format 2, with all numbers in little endian:
 //!
-//! | at | bytes | |
+//! | offset | bytes | |
 //! |---|---|---|
 //! | 0 | 1 | format, 2 |
 //! | 1 | 8 | version |
@@ -11,7 +11,7 @@
 //! | 11 | 8 | origin node |
 //! | 19 | 8 | id of the origin's WAL |
 //! | 27 | 8 | position in the origin's WAL |
-//! | 35 | 8 | position of the node's previous own entry |
+//! | 35 | 8 | position of the node's previous local entry |
 //! | 43 | 8 | schema index that the node had applied |
 //! | 51 | 4 + n | database |
 //! | | 4 + n | policy |
@@ -55,12 +55,12 @@ const KIND_MIGRATED: u8 = 4;
 /// The origin of a write, which decides how conflicts are handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
-    /// A client of this node: conflicting points are refused.
+    /// A client of this node: conflicting points are rejected.
     Local,
-    /// A client that brings the history of another database: only expired points are refused, since the others were
+    /// A client that brings the history of another database: only expired points are rejected, since the others were
     /// accepted there.
     Imported,
-    /// Another node that has accepted the write: nothing is refused any more.
+    /// Another node that has accepted the write: nothing is rejected any more.
     Replicated { node: u64, version: Version },
     /// A node that does not send the version it gave: stored as if replicated, and stamped here.
     Forwarded,
@@ -88,7 +88,7 @@ pub struct Gap {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Stamp {
     pub version: Version,
-    /// The position of the node's own entry before this one.
+    /// The position of the node's local entry before this one.
     pub after: u64,
     /// The schema index that the node had reached.
     pub schema_index: u64,
@@ -201,7 +201,7 @@ fn push_names(out: &mut Vec<u8>, database: &str, policy: &str) {
 }
 
 /// Converts an entry of another node's WAL to the form that is stored here; version, schema index and batch stay as
-/// they are. Returns `None` if it is damaged.
+/// they are. Returns `None` if it is corrupt.
 #[must_use]
 pub fn as_replicated(entry: &[u8], origin: LogPosition) -> Option<Vec<u8>> {
     let mut header = header_of(entry)?;
@@ -268,10 +268,10 @@ fn decode_rows(payload: &[u8]) -> std::result::Result<(Batch, RowVersions), Stri
     let parts = payload
         .split_first_chunk::<4>()
         .and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize));
-    let (batch, mut rest) = parts.ok_or("its rows end too early")?;
+    let (batch, mut rest) = parts.ok_or("row data is truncated")?;
     let batch = Batch::decode(batch).map_err(|error| error.to_string())?;
     let [table] = batch.tables.as_slice() else {
-        return Err("its rows are not of one measurement".to_string());
+        return Err("rows must belong to exactly one measurement".to_string());
     };
     let count = table.times.len();
     let take = |bytes: &mut &[u8]| {
@@ -284,14 +284,14 @@ fn decode_rows(payload: &[u8]) -> std::result::Result<(Batch, RowVersions), Stri
         values: Vec::with_capacity(table.fields.len()),
     };
     for _ in &table.fields {
-        let (mark, left) = rest.split_first().ok_or("its versions end too early")?;
+        let (mark, left) = rest.split_first().ok_or("version data is truncated")?;
         rest = left;
         let values = (*mark != 0).then(|| take(&mut rest)).transpose()?;
         versions.values.push(values);
     }
     match rest.is_empty() {
         true => Ok((batch, versions)),
-        false => Err("bytes follow its versions".to_string()),
+        false => Err("unexpected bytes after the version data".to_string()),
     }
 }
 
@@ -320,7 +320,7 @@ fn names_at(entry: &[u8]) -> Option<usize> {
     }
 }
 
-/// The fixed part of an encoded entry; `None` when it is damaged or of another format.
+/// The fixed part of an encoded entry; `None` when it is corrupt or of another format.
 #[must_use]
 pub fn header_of(entry: &[u8]) -> Option<Header> {
     let version = Version(number_at(entry, VERSION_AT)?);
@@ -368,7 +368,7 @@ pub fn header_of(entry: &[u8]) -> Option<Header> {
     })
 }
 
-/// The database and policy of an encoded entry, or `None` if it is damaged.
+/// The database and policy of an encoded entry, or `None` if it is corrupt.
 #[must_use]
 pub fn names_of(entry: &[u8]) -> Option<(&str, &str)> {
     let (database, policy, _) = split_names(entry)?;
@@ -392,14 +392,14 @@ fn split_name(bytes: &[u8]) -> Option<(&str, &[u8])> {
 /// Decodes an entry.
 ///
 /// # Errors
-/// A description of the damage.
+/// A description of the corruption.
 pub fn decode_entry(bytes: &[u8]) -> std::result::Result<Entry, String> {
     if let Some(format) = bytes.first().filter(|_| names_at(bytes).is_none()) {
-        return Err(format!("format {format} is not known"));
+        return Err(format!("unknown entry format {format}"));
     }
-    let header = header_of(bytes).ok_or("its header ends too early or is of an unknown kind")?;
+    let header = header_of(bytes).ok_or("entry header is truncated or has an unknown kind")?;
     let (database, policy, payload) =
-        split_names(bytes).ok_or("its names end too early or are not UTF-8")?;
+        split_names(bytes).ok_or("database or retention policy name is truncated or not UTF-8")?;
     let mut entry = Entry {
         header,
         database: database.to_string(),
@@ -422,7 +422,7 @@ pub fn decode_entry(bytes: &[u8]) -> std::result::Result<Entry, String> {
         (true, _) => {
             let (after, through) = (number_at(payload, 0), number_at(payload, 8));
             let (Some(after), Some(through)) = (after, through) else {
-                return Err("its gap ends too early".to_string());
+                return Err("gap marker is truncated".to_string());
             };
             entry.gap = Some(Gap { after, through });
         }

@@ -65,7 +65,7 @@ impl CatalogNote {
 }
 
 struct Segments {
-    /// The numbers of the segments' first entries, rising.
+    /// The numbers of the segments' first entries, ascending.
     first: Vec<u64>,
     /// The last segment accepts more entries.
     open: bool,
@@ -136,7 +136,7 @@ impl Wal {
         self.segments.lock().last
     }
 
-    /// Appends entries under rising numbers, all or none; with `sync` they are durable afterwards.
+    /// Appends entries with consecutive sequence numbers, all or none; with `sync` they are durable afterwards.
     ///
     /// # Errors
     /// When the entries cannot be written; none of them counts then.
@@ -230,7 +230,7 @@ impl Wal {
     /// Calls `visit` for each entry from `from` on.
     ///
     /// # Errors
-    /// When an entry is damaged, or when `visit` fails.
+    /// When an entry is corrupt, or when `visit` fails.
     pub fn replay(&self, from: u64, mut visit: impl FnMut(u64, Entry) -> Result<()>) -> Result<()> {
         self.scan(from, |sequence, bytes| {
             let entry = decode_entry(bytes)

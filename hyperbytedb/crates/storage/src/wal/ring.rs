@@ -1,16 +1,16 @@
-//! The newest own entries of the WAL, in memory: a node that follows the WAL closely never needs to read it from disk.
+//! The newest local WAL entries, in memory: a peer that follows the WAL closely never causes a read from disk.
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-/// Own entries with their positions, up to a maximum size.
+/// Local entries with their positions, up to a maximum size.
 #[derive(Debug)]
 pub struct Ring {
     entries: VecDeque<(u64, Bytes)>,
     bytes: usize,
     bytes_max: usize,
-    /// The ring holds all own entries above this position.
+    /// The ring holds all local entries above this position.
     after: u64,
 }
 
@@ -26,7 +26,7 @@ impl Ring {
         }
     }
 
-    /// Adds the next own entry, and drops the oldest ones beyond the maximum size.
+    /// Adds the next local entry, and drops the oldest ones beyond the maximum size.
     pub fn push(&mut self, position: u64, entry: Bytes) {
         self.bytes += entry.len();
         self.entries.push_back((position, entry));
@@ -38,7 +38,7 @@ impl Ring {
         }
     }
 
-    /// The own entries above `after` up to `through`: at most `bytes_max` bytes, but at least one entry. `None` if the
+    /// The entries above `after` up to `through`: at most `bytes_max` bytes, but at least one entry. `None` if the
     /// ring has dropped some of them.
     #[must_use]
     pub fn entries(&self, after: u64, through: u64, bytes_max: usize) -> Option<Vec<(u64, Bytes)>> {

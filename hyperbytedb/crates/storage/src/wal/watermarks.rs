@@ -22,7 +22,7 @@ struct LogName {
 pub struct Watermark {
     /// Every entry up to this one is durable here, was dropped by a rule, or lies in a gap.
     pub through: u64,
-    /// The entries that never arrived, rising.
+    /// The entries that never arrived, in ascending order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<Gap>,
 }
@@ -157,7 +157,7 @@ mod tests {
         marks.record_gap(2, 9, gap(12, 14));
         assert_eq!(marks.through(2, 9), 14);
         assert_eq!(marks.list()[0].watermark.gaps, [gap(5, 10), gap(12, 14)]);
-        assert_eq!(marks.through(2, 10), 0, "another log");
+        assert_eq!(marks.through(2, 10), 0, "another WAL");
         assert_eq!(marks.list().into_iter().collect::<Watermarks>(), marks);
         marks.replay(LogPosition::default(), None);
         assert_eq!(marks.list().len(), 1);

@@ -2,8 +2,8 @@
 //!
 //! An append with its fsync costs about as much as ten small writes, so concurrent writes share one. Writers validate,
 //! encode and sort their batches on their own threads, then queue a `Commit` and wait. This thread takes everything in
-//! the queue, up to `GROUP_MAX` commits and about `GROUP_BYTES_MAX` bytes, and processes the group under the
-//! `positions` lock:
+//! the queue, up to `GROUP_MAX` commits and about `GROUP_BYTES_MAX` bytes, and processes the group
+//! under the `positions` lock:
 //!
 //! 1. It checks that each commit still matches the schema.
 //! 2. It gives each entry its version. Entries from other nodes keep theirs.
@@ -31,9 +31,9 @@
 //! # Group size
 //!
 //! There is no fixed delay: the commits that arrive during one fsync form the next group, so groups grow with the load.
-//! Only after a group of `MANY` or more commits does the thread yield the processor to writers that are about to queue,
-//! for about `GATHERING` at most. A single writer never waits. The queue is bounded, and blocks writers when it is
-//! full.
+//! Only after a group of `MANY` or more commits does the thread yield the processor to writers that
+//! are about to queue, for about `GATHERING` at most. A single writer never waits. The queue is bounded, and
+//! blocks writers when it is full.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -60,7 +60,7 @@ const GROUP_MAX: usize = 512;
 /// The approximate maximum number of bytes in one append.
 const GROUP_BYTES_MAX: usize = 16 << 20;
 
-/// The number of requests from which on a group counts as coming from many writers.
+/// A group with at least this many requests indicates many concurrent writers.
 const MANY: usize = 4;
 /// The approximate time to wait for more requests.
 const GATHERING: Duration = Duration::from_millis(2);
@@ -194,7 +194,7 @@ fn sync_interval(state: &EngineState) -> Option<Duration> {
     }
 }
 
-/// Appends the waiting requests together, makes them visible and answers them; returns true if they were synced.
+/// Appends the waiting requests together, makes them visible and replies to them; returns true if they were synced.
 fn commit_group(state: &EngineState, group: Vec<Commit>) -> bool {
     let mut positions = state.positions.lock();
     let mut answers = Vec::with_capacity(group.len());
@@ -242,14 +242,14 @@ fn commit_group(state: &EngineState, group: Vec<Commit>) -> bool {
     state.watched.send_replace(*positions);
     drop(positions);
     for (reply, answer) in answers {
-        // The caller may no longer wait for the answer.
+        // The caller may no longer wait for the response.
         let _gone = reply.send(answer);
     }
     state.merge_soon(mergeable);
     sync && result.is_ok()
 }
 
-/// Gives each entry its stamp, and returns the position of the last own entry.
+/// Gives each entry its stamp, and returns the position of the last local entry.
 fn stamp_all(state: &EngineState, positions: &Positions, current: &mut [Commit]) -> u64 {
     let schema_index = state.applied.schema_index();
     let (mut own, mut position) = (positions.own, positions.visible);
@@ -313,7 +313,7 @@ type Answer = (oneshot::Sender<Result<WriteReport>>, Result<WriteReport>);
 
 /// Returns the commit unchanged, unless one of its measurements, series or policies was dropped since it was prepared.
 /// Then it is prepared again from its entry: in this thread nothing can be dropped before it is stored. If nothing is
-/// left to store, returns the answer.
+/// left to store, returns the reply.
 fn made_current(state: &EngineState, commit: Commit) -> std::result::Result<Commit, Answer> {
     if commit
         .entries
@@ -369,7 +369,7 @@ fn prepared_again(
     dropped: &mut Rejected,
 ) -> Result<Vec<Pending>> {
     let mut entry = wal::decode_entry(&pending.entry)
-        .map_err(|message| StorageError::io("cannot prepare again", "a write", message))?;
+        .map_err(|message| StorageError::io("cannot decode", "a pending WAL entry", message))?;
     if entry.header.origin.log != 0 {
         return Ok(vec![admit::admit_copy(state, pending.entry, entry)]);
     }

@@ -169,7 +169,7 @@ fn refuse_series<'a>(
 /// The series and tag values that a batch adds.
 struct Fresh {
     limits: Limits,
-    /// The number of series in the database, including those that the batch adds; `None` if there is room for all.
+    /// The number of series in the database, including those that the batch adds; `None` if all are known to fit.
     series: Option<usize>,
     keys: HashSet<(String, Vec<u8>)>,
     /// By measurement and tag key.

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use crate::state::EngineState;
 
-/// Waits until flushes have made room, at most for `write_wait`. Returns true if there is room.
+/// Waits until flushes have freed memory, at most for `write_wait`. Returns true if enough is free.
 pub(crate) async fn wait_for_room(state: &EngineState) -> bool {
     let began = state.monotonic.now();
     loop {

@@ -105,7 +105,7 @@ impl Target {
             }
             let reason = || {
                 format!(
-                    "measurement {:?} was renamed to {new:?}: write into that, or free the old name with DROP \
+                    "measurement {:?} was renamed to {new:?}: write to the new name, or free the old name with DROP \
                      MEASUREMENT",
                     part.measurement
                 )

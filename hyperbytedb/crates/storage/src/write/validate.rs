@@ -204,13 +204,13 @@ struct GroupTypes<'a> {
     floats: BTreeSet<String>,
     /// By field and start of the shard group.
     known: BTreeMap<(String, i64), FieldType>,
-    /// The last answer, with the shard group's first and last time.
+    /// The last result, with the shard group's first and last time.
     latest: Option<(String, (i64, i64), FieldType)>,
 }
 
 impl GroupTypes<'_> {
-    /// Marks the rows with a field value whose type differs from the group's, and returns the rows whose integers are to be
-    /// widened. `fields` are the table's columns with that name.
+    /// Marks the rows with a field value whose type differs from the group's, and returns the rows whose integers are
+    /// to be widened. `fields` are the table's columns with that name.
     fn settle(
         &mut self,
         name: &str,

@@ -1,6 +1,6 @@
-//! A simulation of renames, new types of fields, deletes and writes on real engines. Each node learns of changes at its
-//! own pace, from the order or from a snapshot, and takes writes under the names that it knows. In the end every node
-//! must show what a model shows.
+//! A simulation of renames, field type changes, deletes and writes on real engines. Each node learns of changes at its
+//! own pace, from the Raft log or from a snapshot, and accepts writes under the names that it knows. In the end every
+//! node must match a model.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -30,7 +30,7 @@ const ALWAYS: (i64, i64) = (i64::MIN, i64::MAX);
 struct Names {
     database: String,
     measurements: BTreeMap<String, usize>,
-    /// With the end of the forwarding.
+    /// Old names, with their target and the time at which forwarding ends.
     old: BTreeMap<String, (usize, i64)>,
     types: BTreeMap<usize, FieldType>,
     renames: u64,
@@ -45,7 +45,7 @@ struct Written {
 }
 
 impl Written {
-    /// The value as a type. Floats have a fraction, and texts of odd numbers are no numbers.
+    /// The value converted to a type. Floats have a fraction, and strings of odd numbers do not parse as numbers.
     fn read_as(&self, to: FieldType) -> Option<Value> {
         let number = self.number;
         let (fraction, text) = match self.field_type {
@@ -346,7 +346,7 @@ fn name_change(from: &str, to: &str, forward_ns: i64) -> NameChange {
     }
 }
 
-/// The sums by which a node compares itself with others.
+/// The digests by which a node compares itself with others.
 fn sums(engine: &Engine) -> BTreeSet<(TableName, u128)> {
     let query = DigestQuery {
         hours: ALWAYS,

@@ -165,7 +165,7 @@ proptest! {
         mend(&engines[1], &engines[0]);
         prop_assert_eq!(seen(&engines[0], "m"), seen(&engines[1], "m"));
         prop_assert_eq!(cells(&engines[0], 0), cells(&engines[1], 0));
-        // The sums of all cells add up to the same total for any cell length.
+        // The value counts of all cells add up to the same total for any cell length.
         for cell_hours in [1, 5, 24] {
             let parts = cells(&engines[0], cell_hours);
             let values: u64 = parts.iter().map(|cell| cell.digest.values).sum();
@@ -214,7 +214,7 @@ fn hours_that_do_not_count_make_no_difference() {
     assert_eq!(engine.compared_tables()[0].busy, Some(Vec::new()));
 }
 
-/// After a restart, the sums in the catalog match the current contents of the files.
+/// After a restart, the digests in the catalog match the current contents of the files.
 #[test]
 fn sums_outlive_the_process_and_know_of_deletes() {
     let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
@@ -255,7 +255,7 @@ fn sums_outlive_the_process_and_know_of_deletes() {
     drop_a(&engine);
     drop(engine);
     let engine = open_node(directories[0].path(), 1);
-    // This engine has never computed sums before.
+    // This engine has never computed digests before.
     let other = open_node(directories[1].path(), 2);
     write(&other);
     drop_a(&other);
@@ -286,8 +286,8 @@ fn a_damaged_file_is_put_aside_and_its_rows_come_back() {
     std::fs::write(&file, bytes).unwrap();
     let engine = open_node(directories[0].path(), 1);
     assert!(engine.digests(&table("m"), &ALL).is_err());
-    assert_eq!(cells(&engine, 0), [], "it is not the catalog's any more");
-    assert!(engine.is_syncing(), "it would tell less than there is");
+    assert_eq!(cells(&engine, 0), [], "the file has left the catalog");
+    assert!(engine.is_syncing(), "queries would miss points");
     mend(&engine, &whole);
     assert_eq!(seen(&engine, "m").len(), 1);
     drop(engine);

@@ -1,5 +1,5 @@
-//! Damages, truncates, swaps or rolls back a catalog. A start then returns all points, or refuses and names the command
-//! that restores them. A seed decides each case.
+//! Corrupts, truncates, swaps or rolls back a catalog. The engine then starts with all points, or fails to start and
+//! names the command that restores them. A seed decides each case.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -62,7 +62,7 @@ pub fn records(meta: &Path) -> Vec<PathBuf> {
     files_below(meta).into_iter().filter(is_record).collect()
 }
 
-/// Damages the catalog in a random way, and returns a description.
+/// Corrupts the catalog in a random way, and returns a description.
 fn damage(dice: &mut Dice, directory: &Path, before: &Path) -> String {
     let meta = directory.join("meta");
     let files = records(&meta);
@@ -78,7 +78,7 @@ fn damage(dice: &mut Dice, directory: &Path, before: &Path) -> String {
         3 => {
             bytes.truncate(at);
             fs::write(file, bytes).unwrap();
-            format!("cut at {at}")
+            format!("truncated at {at}")
         }
         4 => {
             let end = bytes.len().min(at + 512);
@@ -100,13 +100,13 @@ fn damage(dice: &mut Dice, directory: &Path, before: &Path) -> String {
         _ => {
             fs::remove_dir_all(&meta).unwrap();
             copy(before, &meta);
-            "set back".to_string()
+            "rolled back".to_string()
         }
     };
     format!("{}: {what}", file.display())
 }
 
-/// Starts a node in a directory. If that is refused, follows the instructions of the error and starts it again.
+/// Starts a node in a directory. If that fails, follows the instructions of the error and starts it again.
 fn start(directory: &Path, what: &str) -> Engine {
     let config = || {
         let mut config = EngineConfig::in_directory(directory);

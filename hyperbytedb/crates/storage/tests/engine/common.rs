@@ -206,7 +206,7 @@ pub fn delete(
     })
 }
 
-/// The tag of a host.
+/// Matches the series of a host.
 pub fn of_host(host: &str) -> SeriesPredicate {
     SeriesPredicate::Equal("host".into(), host.into())
 }

@@ -129,7 +129,7 @@ impl Expected {
     }
 }
 
-/// Writes, deletes, drops and flushes until effects are refused. `expected` holds two measurements; the second is
+/// Writes, deletes, drops and flushes until effects fail. `expected` holds two measurements; the second is
 /// dropped, which removes its files.
 pub fn scenario(engine: &Engine, expected: &mut [Expected; 2]) {
     if engine.create_database("db", None).is_err() {

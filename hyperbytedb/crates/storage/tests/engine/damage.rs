@@ -64,7 +64,7 @@ fn a_file_that_was_put_back_is_read() {
     let mut damaged = whole.clone();
     damaged[4..whole.len() / 2].fill(0xFF);
     fs::write(&file, damaged).unwrap();
-    assert_eq!(engine.damaged_files(), None, "nobody has looked");
+    assert_eq!(engine.damaged_files(), None, "not detected before a read");
     read().unwrap_err();
     let (files, first) = engine.damaged_files().unwrap();
     assert!(

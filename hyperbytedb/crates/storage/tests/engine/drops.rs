@@ -11,7 +11,7 @@ const DAY: i64 = 86_400_000_000_000;
 
 /// The drop waits neither for the removal of files nor for their readers.
 #[test]
-#[ignore = "measures: it makes 10,000 files"]
+#[ignore = "benchmark: creates 10,000 files"]
 fn ten_thousand_files_are_dropped_at_once_and_a_reader_ends_rightly() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |config| config.compaction.enabled = false);

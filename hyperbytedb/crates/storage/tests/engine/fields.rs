@@ -207,7 +207,7 @@ fn late_writes_of_other_nodes_do_not_bring_a_dropped_field_back() {
     assert_eq!(fields(&engine)[0], ("f".to_string(), FieldType::String));
 }
 
-/// A node that was away has written to the field after the others dropped it, or only to another field.
+/// An unreachable node has written to the field after the others dropped it, or only to another field.
 #[test]
 fn values_that_are_later_than_the_drop_stay_when_it_arrives() {
     for writes_again in [false, true] {

@@ -96,7 +96,7 @@ fn write_points(engine: &Engine, now_ns: i64) {
 #[test]
 fn two_days_of_an_hours_policy_are_as_small_as_three_hours() {
     if std::env::var_os(ALONE).is_none() {
-        let name = "flat::two_days_of_an_hours_policy_are_as_small_as_three_hours";
+        let name = "steady_state::resource_usage_stays_flat_with_one_hour_retention";
         let mut alone = Command::new(std::env::current_exe().unwrap());
         alone.args(["--exact", name, "--nocapture"]).env(ALONE, "1");
         assert!(alone.status().unwrap().success());

@@ -96,7 +96,7 @@ fn the_fixture_of_format_2_is_written() {
     let place = fixture("format-2");
     assert!(
         !place.exists(),
-        "it is there, and later versions write others"
+        "the fixture exists, and later versions write other formats"
     );
     let engine = crate::common::open(&place, |_| {});
     let policy = PolicyChange {

@@ -1,4 +1,4 @@
-//! Inspects a directory beside the running engine, and finds damage.
+//! Inspects a directory while its engine runs, and finds corruption.
 
 use std::fs;
 use std::path::Path;

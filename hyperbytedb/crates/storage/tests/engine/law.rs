@@ -204,7 +204,7 @@ fn history(operations: &[Operation]) -> impl Strategy<Value = History> + use<> {
     })
 }
 
-/// The order with schema changes moved to their place, and with writes after the re-creations that precede them.
+/// The order with schema changes in their original sequence, and with writes after the re-creations that precede them.
 fn allowed(kinds: &[What], order: Vec<usize>) -> Vec<usize> {
     let is_change = |at: usize| !matches!(kinds[at], What::Write { .. });
     let mut changes = (0..kinds.len()).filter(|at| is_change(*at));
@@ -577,7 +577,7 @@ proptest! {
     }
 }
 
-/// Changes operations so that each field has one type, since points with another type are refused from clients.
+/// Changes operations so that each field has one type, since client writes with another type are rejected.
 fn one_type_a_field(mut operations: Vec<Operation>) -> Vec<Operation> {
     for operation in &mut operations {
         if let What::Write { points, .. } = &mut operation.what {

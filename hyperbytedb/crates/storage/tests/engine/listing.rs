@@ -31,7 +31,7 @@ fn files_are_exact_until_something_newer_doubled_or_deleted() {
     assert_eq!(
         list((0, DAY)).exact_until,
         None,
-        "nothing of it is asked for"
+        "the point is outside the range"
     );
     point("a", 2 * DAY + 15);
     engine.flush().unwrap();

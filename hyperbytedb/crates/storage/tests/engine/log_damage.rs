@@ -1,4 +1,4 @@
-//! Starts with a damaged WAL: all readable entries are kept, and the loss of others is reported.
+//! Starts with a corrupt WAL: all readable entries are kept, and the loss of others is reported.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -34,7 +34,7 @@ fn log_file(directory: &Path) -> PathBuf {
         .unwrap()
 }
 
-/// Damages the middle of a file, like a bad sector.
+/// Corrupts the middle of a file, like a bad sector.
 fn damage(directory: &Path) {
     let log = log_file(directory);
     let mut bytes = fs::read(&log).unwrap();
@@ -64,7 +64,7 @@ fn a_bad_sector_of_the_log_costs_what_was_in_its_block_and_is_told() {
     assert_eq!(seen(&engine, "m").len() as u64, found);
 }
 
-/// Damages a file of the WAL in a random way, and returns a description. The last entries stay, since a WAL without
+/// Corrupts a file of the WAL in a random way, and returns a description. The last entries stay, since a WAL without
 /// them looks the same as after a power loss before they were acknowledged.
 fn damage_somewhere(dice: &mut Dice, directory: &Path) -> String {
     const SECTOR: usize = 512;

@@ -34,7 +34,7 @@ impl FaultInjector for Troubles {
         }
         match self.0.lock().take() {
             None => Ok(()),
-            Some(Trouble::Panic) => panic!("a test's"),
+            Some(Trouble::Panic) => panic!("injected panic"),
             Some(Trouble::NoSpace) => Err(io::ErrorKind::StorageFull.into()),
         }
     }

@@ -97,7 +97,7 @@ enum Step {
     /// The wall clock jumps ahead and is corrected again.
     Jump,
     Restart,
-    /// Refuses all effects after the given number, then restarts the node.
+    /// Fails all effects after the given number, then restarts the node.
     Stop(i64),
     /// Takes a view and keeps it.
     Look,
@@ -254,7 +254,7 @@ impl Model {
         for (key, value) in &self.points {
             if seen.get(key) != Some(value) {
                 return Err(format!(
-                    "{key:?} is {value:?}, and seen is {:?}",
+                    "{key:?}: expected {value:?}, found {:?}",
                     seen.get(key)
                 ));
             }
@@ -262,7 +262,7 @@ impl Model {
         for (key, value) in seen {
             let is_known = self.points.contains_key(key) || self.expired.get(key) == Some(value);
             if !is_known {
-                return Err(format!("{key:?} is not there, and seen is {value:?}"));
+                return Err(format!("{key:?}: expected no value, found {value:?}"));
             }
         }
         Ok(())
@@ -428,7 +428,7 @@ fn read(view: &ReadView, policy: usize, measurement: usize) -> Result<Points, St
                     _ => Value::Int(column.values.as_primitive::<Int64Type>().value(row)),
                 };
                 let tags = view.table.with_series(|all| all.tags(rows.series[row]));
-                let field = field.ok_or("a field that nobody wrote")?;
+                let field = field.ok_or("found a field that was never written")?;
                 let key = (policy, measurement, host_of(&tags), rows.times[row], field);
                 if seen.insert(key, value).is_some() {
                     return Err(format!("a point is seen twice at {}", rows.times[row]));
@@ -503,7 +503,9 @@ impl Life<'_> {
             let keys = seen.keys().filter(|key| (key.0, key.1) == (0, measurement));
             let with_points: BTreeSet<String> = keys.map(|key| key.2.clone()).collect();
             if indexed != with_points {
-                return Err(format!("listed are {indexed:?}, and seen {with_points:?}"));
+                return Err(format!(
+                    "indexed: {indexed:?}, with points: {with_points:?}"
+                ));
             }
         }
         Ok(())
@@ -595,7 +597,7 @@ impl Life<'_> {
         self.start()
     }
 
-    /// Continues until an effect is refused, then restarts. The interrupted change must be applied completely or not at
+    /// Continues until an effect fails, then restarts. The interrupted change must be applied completely or not at
     /// all.
     fn stop(&mut self, effects: i64, dice: &mut Dice) -> Result<(), String> {
         self.world.effects_left.store(effects, Ordering::SeqCst);
@@ -728,7 +730,7 @@ fn histories_with_clock_jumps_at_a_start_lose_no_point() {
 
 fn is_noticed(rule: Rule) {
     let noticed = (1..=200).find_map(|seed| live(seed, 120, Some(rule)).err());
-    let noticed = noticed.unwrap_or_else(|| panic!("{rule:?} can be broken and nobody notices"));
+    let noticed = noticed.unwrap_or_else(|| panic!("no history detects a violation of {rule:?}"));
     eprintln!("{rule:?}: {noticed}");
 }
 

@@ -1,5 +1,5 @@
-//! Applies changes in the cluster's agreed order. Each is applied exactly once, whatever stops the node, and the
-//! catalog changes together with its position in the order.
+//! Applies changes in the order of the Raft log. Each is applied exactly once, whatever stops the node, and the
+//! catalog changes together with its Raft index.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -130,7 +130,7 @@ fn of_databases() -> Vec<Change> {
 fn of_what_is_in_them() -> Vec<Change> {
     vec![
         delete(SeriesPredicate::All),
-        // Refused, but counted as applied.
+        // Rejected, but counted as applied.
         Change::CreateUser {
             name: name("u"),
             hash: name("other"),
@@ -188,7 +188,7 @@ fn entries() -> Vec<OrderedEntry> {
         .collect()
 }
 
-/// The part of the schema that the order determines.
+/// The part of the schema that the Raft log determines.
 fn schema(engine: &Engine) -> String {
     engine.with_schema(|schema| {
         let stones = schema.tombstones("db").iter();
@@ -328,7 +328,7 @@ fn writes_carry_the_schema_index_that_they_were_taken_under() {
     let own = engine.own_entries(0, 1000).unwrap();
     let index = u64::from_le_bytes(own.entries[0].1[43..51].try_into().unwrap());
     assert_eq!(index, 6);
-    // A later delete in the order hides earlier writes.
+    // A later delete in the Raft log hides earlier writes.
     for entry in &entries()[6..14] {
         engine.apply(entry).unwrap();
     }
@@ -366,7 +366,11 @@ fn a_node_that_takes_a_snapshot_has_the_schema_byte_for_byte() {
             assert_eq!(seen(&other, "n").len(), 1);
         }
         if (behind, ahead) == (14, 23) {
-            assert_eq!(seen(&other, "n").len(), 0, "of the database of before");
+            assert_eq!(
+                seen(&other, "n").len(),
+                0,
+                "written to the dropped database"
+            );
         }
         for entry in &entries[ahead..] {
             engine.apply(entry).unwrap();
@@ -376,7 +380,7 @@ fn a_node_that_takes_a_snapshot_has_the_schema_byte_for_byte() {
     }
 }
 
-/// Entries of other nodes wait for a position in the order, and are left out if their database does not exist there.
+/// Entries of other nodes wait for a Raft index, and are left out if their database does not exist there.
 #[test]
 fn a_place_in_the_order_is_told_when_its_change_is_seen_not_before() {
     let directory = tempfile::tempdir().unwrap();

@@ -69,7 +69,7 @@ fn point(engine: &Engine, measurement: &str, host: &str, number: u64) {
     let fields = [("v", Value::Int(number as i64))];
     let points = [(host, number as i64, fields.as_slice())];
     let written = write_from(engine, batch(measurement, &points), Origin::Local);
-    assert_eq!(written.expect("a write beside drops").rows, 1);
+    assert_eq!(written.expect("a write concurrent with drops").rows, 1);
 }
 
 /// Every row that is not deleted belongs to a series in the index.

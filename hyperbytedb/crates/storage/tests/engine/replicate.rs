@@ -27,7 +27,7 @@ fn open_node(directory: &Path, node: u64) -> Engine {
     })
 }
 
-/// All own entries above a position, read in small portions.
+/// All locally written entries above a position, read in small batches.
 fn own(engine: &Engine, mut after: u64) -> Vec<(u64, Bytes)> {
     let mut all = Vec::new();
     loop {

@@ -102,7 +102,7 @@ impl Node {
         (times.iter().min().copied(), times.len())
     }
 
-    /// The number of points that continuous queries see (`kept`), or that other queries see.
+    /// The number of points that continuous queries see (`all_retained`), or that other queries see.
     fn rows(&self, policy: &str, measurement: &str, kept: bool) -> usize {
         let (table, always) = (name(policy, measurement), (i64::MIN, i64::MAX));
         let view = match kept {

@@ -90,7 +90,7 @@ fn a_point_of_another_type_is_refused_and_the_others_are_kept() {
         report.dropped.reason,
         "field type conflict: input field \"v\" on measurement \"cpu\" is type integer, already exists as type float"
     );
-    // A replicated batch is never refused: a field with another type gets a new column.
+    // A replicated batch is never rejected: a field with another type gets a new column.
     let origin = Origin::Replicated {
         node: 2,
         version: Version(1_700_000_001_000 << 22),
@@ -383,7 +383,7 @@ fn deletes_are_forgotten_when_nothing_can_meet_them() {
     assert_eq!(
         stones(&engine),
         0,
-        "all that they hide has left the log and memory"
+        "all that they hide has left the WAL and memory"
     );
     delete(&engine, "n", &of_host("a"), (0, 3)).unwrap();
     engine.flush().unwrap();

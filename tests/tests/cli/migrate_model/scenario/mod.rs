@@ -1,6 +1,6 @@
-//! One move from InfluxDB, in which a seed chooses the changes of clients, the steps of the operator and the faults.
+//! One migration from InfluxDB. A seed chooses the changes of clients, the steps of the operator and the faults.
 //!
-//! Every third seed moves into three nodes, and two of three use authentication on both sides.
+//! Every third seed migrates into three nodes, and two of three use authentication on both sides.
 
 mod check;
 mod live;

@@ -1,4 +1,4 @@
-//! The commands of the operator who moves the server.
+//! The commands of the operator who migrates the server.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -79,7 +79,7 @@ impl Scenario {
         if outcome.status == Some(3) && outcome.text.contains(option) {
             outcome = self.run_beside_clients(source, &[option]).0;
         }
-        if outcome.status != Some(3) || !outcome.text.contains("the backup may not hold all") {
+        if outcome.status != Some(3) || !outcome.text.contains("the backup may not contain all") {
             outcome.assert_success();
         }
         self.last_source_second = backup.first_second;

@@ -114,7 +114,7 @@ impl DayFile {
         match end.as_slice() {
             MAGIC => Ok(length),
             _ if length == NO_POINTS.len() as u64 && NO_POINTS.ends_with(&end) => Ok(0),
-            _ => Err("the node broke off; its log says why".into()),
+            _ => Err("the node aborted the export; see its log for the reason".into()),
         }
     }
 

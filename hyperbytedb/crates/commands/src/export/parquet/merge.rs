@@ -25,7 +25,7 @@ use super::rewrite::{RewriteError, open, read_columns, rewrite};
 /// The time of a point in nanoseconds, and the values of its tags.
 type PointKey = (i64, Vec<Option<String>>);
 
-/// What a merge has kept of the copy's file.
+/// How much of the exported file a merge has retained.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kept {
     Nothing,
@@ -52,8 +52,8 @@ struct Merge<'a> {
     node_file: &'a Path,
 }
 
-/// Adds to the file `target` what the file `old` has before a time, in nanoseconds. `target` has the node's points if
-/// `is_downloaded`, and is replaced otherwise. `current` is as for [`read_columns`].
+/// Adds the rows of the file `old` before a time, in nanoseconds, to the file `target`. `target` has the node's points
+/// if `is_downloaded`, and is replaced otherwise. `current` is as for [`read_columns`].
 pub fn keep_expired(
     old: &Path,
     before_ns: i64,

@@ -29,11 +29,11 @@ pub enum RewriteError {
     Parquet(#[from] ParquetError),
     #[error(transparent)]
     Arrow(#[from] ArrowError),
-    #[error("its column {0} was not written by an export; move the file out of the copy")]
+    #[error("column {0} was not written by an export; move the file out of the export location")]
     ForeignColumn(String),
     #[error(
-        "its times have nanoseconds, and the node no longer has its points; export with --timestamps ns, or to another \
-         place"
+        "the file has nanosecond timestamps, and the node no longer has its points; export with --timestamps ns, or to \
+         another location"
     )]
     TimePrecision,
 }
@@ -159,7 +159,7 @@ fn map_columns(
             mappings.push((main.clone(), Vec::new()));
         }
     }
-    // Likewise, the last column of a dropped field is taken for its main one.
+    // Likewise, the last column of a dropped field is treated as its main column.
     mappings[layout.current().len()..]
         .sort_by_key(|(column, _)| layout.main_column(&column.source) == Some(column));
     Ok((mappings, new_fallbacks))

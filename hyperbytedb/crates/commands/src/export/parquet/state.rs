@@ -60,7 +60,7 @@ impl CopyState {
         })
     }
 
-    /// Records that the points of a file before a time may have expired. That stays true whatever becomes of its policy.
+    /// Records that the points of a file before a time may have expired. This holds even if the policy changes later.
     pub fn note_expiry(&mut self, file: &DayFile, before_ns: i64) {
         let (key, (start, end)) = (file.key(), file.time_range());
         if before_ns >= end || self.expired.contains(&key) {

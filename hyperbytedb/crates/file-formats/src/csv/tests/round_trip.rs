@@ -1,4 +1,4 @@
-//! Random tables in random notations are imported exactly, or refused before anything is stored.
+//! Random tables in random notations are imported exactly, or rejected before anything is stored.
 //!
 //! The writer shares no code with the reader: chrono formats the times, and the decoder of the server reads the result.
 
@@ -370,7 +370,7 @@ proptest! {
     }
 }
 
-/// Refusing everything would satisfy the property above.
+/// Rejecting everything would satisfy the property above.
 #[test]
 fn most_random_tables_need_no_option_for_times_or_numbers() {
     let rng = &mut StdRng::seed_from_u64(1);

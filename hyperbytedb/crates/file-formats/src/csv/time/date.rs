@@ -204,7 +204,7 @@ impl<'a> Scanner<'a> {
                 .filter(|_| is_date);
         }
         let (second, third) = (self.next_date_part()?, self.next_date_part()?);
-        // The name of a month settles the order.
+        // The name of a month determines the order.
         let (year, month, day) = match (first, second, order) {
             (MonthName(_), ..) => (third, first, second),
             (Number { digits: 4, .. }, MonthName(_), _) => (first, second, third),

@@ -117,7 +117,7 @@ impl TimeDetector {
             return Err(CsvError::option(
                 "precision",
                 name,
-                "--time-format names another unit",
+                "--time-format specifies another unit",
             ));
         }
         let formats = given.clone().map(|format| vec![format]).unwrap_or_else(|| {

@@ -112,7 +112,9 @@ impl Pattern {
         } else if has(&[Timestamp]) {
             let has_more = has_year || has_month || has_hour || has(&[Day, Minute, Second]);
             if has_more {
-                Err("%s is a whole time and cannot be combined with a date or a time of day")
+                Err(
+                    "%s is a complete timestamp and cannot be combined with a date or a time of day",
+                )
             } else {
                 Ok(())
             }

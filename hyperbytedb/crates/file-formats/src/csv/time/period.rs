@@ -6,8 +6,8 @@ use crate::csv::error::Cell;
 /// A few shifts may well end at the same time.
 const OFFSET_VOTES_MIN: i64 = 8;
 
-/// Tells a column of periods from one of times with offsets. An offset stays when the time changes, and the end of a
-/// period does not.
+/// Distinguishes a column of periods from one of times with offsets. An offset is constant when the time changes, but
+/// the end of a period is not.
 #[derive(Default)]
 pub(super) struct PeriodDetector {
     first: Option<Cell>,

@@ -8,11 +8,11 @@ use self::Rule::{Idle, Is, Unless};
 
 /// How a key is converted.
 pub enum Rule {
-    /// It is this key of ours.
+    /// The key maps to this HyperbyteDB key.
     Is(&'static str, Form),
-    /// It has no effect here, whatever its value is; why.
+    /// The key has no effect, whatever its value, for this reason.
     Idle(&'static str),
-    /// It has no match; that matters unless it has this value.
+    /// The key has no equivalent, which is reported unless it has this value.
     Unless(&'static str),
 }
 
@@ -20,21 +20,21 @@ pub enum Rule {
 #[derive(Clone, Copy)]
 pub enum Form {
     Same,
-    /// Of `host:port`, in two keys.
+    /// `host:port`, split into two keys.
     Address,
-    /// The same in one.
+    /// `host:port`, in one key.
     Socket,
-    /// 0 is no limit there, and our default here.
+    /// A number. InfluxDB's 0 (no limit) keeps our default.
     Limit,
-    /// Bytes, or text such as `1g`; 0 is no limit there, and as much as is ever sent here.
+    /// Bytes, or text such as `1g`; InfluxDB's 0 (no limit) becomes a very large limit.
     Size,
-    /// The same in MiB; 0 is no limit there, and our default here.
+    /// A size, converted to MiB. InfluxDB's 0 (no limit) keeps our default.
     Mebibytes,
-    /// A length of time, as text.
+    /// A duration, as text.
     Span,
     Seconds,
     Milliseconds,
-    /// The same where 0 is no limit there, and our default here.
+    /// Milliseconds. InfluxDB's 0 (no limit) keeps our default.
     Wait,
     /// An interval between fsyncs; 0: each write is synced.
     Sync,
@@ -45,7 +45,7 @@ pub enum Form {
 const FILES: &str = "HyperbyteDB has directories of its own; `hyperbytedb migrate` copies InfluxDB's data into them";
 const BY_ITSELF: &str = "this is automatic";
 const LOG: &str = "logging.level = \"debug\" logs each request";
-const SHOWN: &str = "GET /metrics and SHOW STATS have it";
+const SHOWN: &str = "use GET /metrics or SHOW STATS";
 
 /// All keys of the default files of 1.0 to 1.13; `*` stands for those of a section that are not named.
 pub const RULES: &[(&str, &str, Rule)] = &[

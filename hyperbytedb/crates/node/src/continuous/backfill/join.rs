@@ -1,5 +1,5 @@
-//! Decides whether many runs of a query can be one. A run costs a write to the log at least, so a year of minutes takes
-//! long one by one.
+//! Decides whether many runs of a query can be combined into one. Each run costs at least one WAL write, so computing a
+//! year of minutes one by one is slow.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Makes the statements of the next step of a backfill.
+//! Builds the statements of the next step of a backfill.
 
 use std::ops::Range;
 
@@ -12,7 +12,7 @@ use crate::continuous::definition::Definition;
 use crate::continuous::sources::{Retention, SourceTables};
 use crate::statements::shards::rfc3339;
 
-/// A step seldom takes longer.
+/// A safety margin for expiry. A step rarely takes longer than this.
 const MARGIN_NS: i64 = 60_000_000_000;
 
 /// A part of a backfill.
@@ -49,7 +49,7 @@ pub fn prepare(
     // Earlier versions recorded times within intervals.
     let left = schedule.start_of(progress.done_ns)..schedule.start_of(end);
     let retention = Retention::new(definition, engine);
-    // Points that expire while a step runs would be refused.
+    // Points that expire while a step runs would be rejected.
     let writable = target::writable_since(definition, engine, now.saturating_add(MARGIN_NS));
     let readable = schedule.first_complete_from(retention.kept_since);
     let allowed = readable.max(schedule.first_from(writable));

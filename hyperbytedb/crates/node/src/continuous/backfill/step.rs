@@ -1,4 +1,4 @@
-//! Divides a backfill into steps. These are pure functions of its record and of the points that there are.
+//! Divides a backfill into steps. These are pure functions of its record and of the existing points.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -37,8 +37,8 @@ pub fn intervals(
     schedule.start_of(from).min(end)..end
 }
 
-/// The next `count` intervals of those that are left. `allowed` is the start of the first one whose points still exist
-/// and whose results are still accepted. `next_point` finds the first point from a time on. `None` if nothing is left.
+/// The next `count` remaining intervals. `allowed` is the start of the first one whose points still exist and whose
+/// results are still accepted. `next_point` finds the first point at or after a time. `None` if nothing remains.
 #[must_use]
 pub fn next(
     schedule: &Schedule,
@@ -124,7 +124,7 @@ impl Pace {
     }
 
     /// Halves the next step in case this one was too large. Returns false if it was a single interval; the backfill
-    /// then rests.
+    /// then backs off.
     pub fn fail(&mut self, now: Instant) -> bool {
         if self.intervals > 1 {
             self.intervals /= 2;

@@ -1,6 +1,6 @@
 //! The worker that computes backfills, one step after the other.
 //!
-//! Backfills take turns in rounds. The worker looks at all queries once for each round, so the cost of a step does not
+//! Backfills take turns in rounds. The worker scans all queries once for each round, so the cost of a step does not
 //! depend on the number of backfills.
 
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -78,7 +78,7 @@ impl Backfills {
         self.cluster.as_ref().is_none_or(|cluster| cluster.leads())
     }
 
-    /// Starts a round of the backfills that neither rest nor wait for another.
+    /// Starts a round of the backfills that are neither backing off nor waiting for another.
     fn start_round(&mut self) {
         let mut queries = self.queries.lock();
         queries.update(&self.engine);
@@ -157,7 +157,7 @@ impl Backfills {
         }
     }
 
-    /// Notes the outcome of a step.
+    /// Records the outcome of a step.
     fn end(&mut self, turn: Turn, outcome: Result<Written, Failure>, took: Duration) {
         let mut backfill = turn.backfill;
         let pace = self.paces.entry(backfill.created).or_default();
@@ -229,7 +229,7 @@ impl Worker for Backfills {
             outcome = self.compute(&turn) => outcome,
             () = self.obsolete(&turn) => return,
         };
-        // Noting the progress waits for writes, or for the cluster.
+        // Saving the progress waits for writes, or for the cluster.
         tokio::task::block_in_place(|| self.end(turn, outcome, began.elapsed()));
     }
 

@@ -6,7 +6,7 @@
 //!   A page can turn it into `null`, but cannot forge it.
 //! - `Referer` comes with most other requests. A page can suppress it.
 //! - `Sec-Fetch-Site` cannot be forged or suppressed, but is sent only to HTTPS and loopback addresses.
-//! - A page can add headers of its own only to requests to its own origin, since we refuse its preflight request.
+//! - A page can add headers of its own only to requests to its own origin, since we reject its preflight request.
 //!
 //! So a GET over plain HTTP to an address in the LAN may carry nothing at all, whether the user has typed it or a
 //! foreign page has caused it. That page cannot see the response, so the request may read but not change anything.
@@ -29,7 +29,7 @@ const FORWARDED_FOR: &str = "x-forwarded-for";
 const FORWARDED_HOST: &str = "x-forwarded-host";
 const HTTP_PORT: u16 = 80;
 
-/// The reason why a request from a browser is refused.
+/// The reason why a request from a browser is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OriginError {
     #[error(

@@ -27,15 +27,15 @@ pub struct Metric {
     pub help: &'static str,
 }
 
-/// Seconds of requests and statements.
+/// Buckets for the duration of requests and statements.
 const SECONDS: &[f64] = &[
     0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0,
 ];
-/// Seconds of an fsync.
+/// Buckets for the duration of an fsync.
 const SYNC_SECONDS: &[f64] = &[
     0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0,
 ];
-/// Seconds of background work.
+/// Buckets for the duration of background work.
 const LONG_SECONDS: &[f64] = &[
     0.01, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 300.0,
 ];
@@ -78,7 +78,7 @@ pub const TABLE: &[Metric] = &[
     level(gauge::RESIDENT, "Resident memory of the process in bytes."),
     level(
         gauge::HEALTHY,
-        "1 if the node can store and answer, 0 if a flush has failed and none has succeeded since.",
+        "1 if the node is healthy, 0 if its most recent flush failed.",
     ),
     metric(
         gauge::DISK_FREE,
@@ -96,29 +96,29 @@ pub const TABLE: &[Metric] = &[
     ),
     level(
         server::BACKUP_TAKEN,
-        "Time of the last backup that was copied completely since the process started, as a Unix timestamp in \
+        "Time of the last completed backup since the process started, as a Unix timestamp in \
          seconds. 0 if there is none.",
     ),
     metric(
         layers::HTTP_REQUESTS,
         Kind::Counter,
         &["route", "method", "status"],
-        "HTTP requests answered. route: one of the existing paths, or other. status: 2xx, 4xx, 5xx and so on.",
+        "Completed HTTP requests. route: the path, or `other` if it is unknown. status: 2xx, 4xx, 5xx and so on.",
     ),
     metric(
         layers::HTTP_SECONDS,
         Kind::Histogram(SECONDS),
         &["route"],
-        "Seconds from a request to the head of its response. A large result may still be in transit then.",
+        "Seconds from a request until its response headers are sent. Excludes the time to stream a large result.",
     ),
     level(layers::HTTP_IN_FLIGHT, "HTTP requests in progress."),
     level(
         layers::HTTP_RUNNING_MAX,
-        "Maximum number of concurrent writes, and of concurrent other requests.",
+        "Maximum number of concurrent HTTP requests. Applies separately to writes and to all other requests.",
     ),
     level(
         layers::HTTP_WAITING,
-        "Requests waiting in the queue for others to finish.",
+        "HTTP requests queued because the concurrency limit is reached.",
     ),
     metric(
         layers::HTTP_REFUSED,
@@ -146,18 +146,18 @@ pub const TABLE: &[Metric] = &[
     counter(gauge::POINTS, "Points stored."),
     counter(
         gauge::POINTS_DROPPED,
-        "Points rejected because they are older than their retention policy allows, conflict with the type of a \
-         field, or exceed a limit.",
+        "Points rejected because they are outside their retention policy, have a field type conflict, or exceed \
+         a limit.",
     ),
     counter(
         engine::WRITES_REFUSED,
-        "Writes that got 503 because points in memory could not be flushed to files fast enough.",
+        "Writes rejected with 503 because the memtables could not be flushed fast enough.",
     ),
     metric(
         WRITE_BYTES,
         Kind::Histogram(BYTES),
         &[],
-        "Size of the line protocol of a write in bytes, uncompressed.",
+        "Uncompressed size of a write request's body in bytes.",
     ),
     metric(
         WRITE_SECONDS,
@@ -194,7 +194,7 @@ pub const TABLE: &[Metric] = &[
     ),
     level(
         gauge::WAL_FLUSHED,
-        "Sequence number of the last WAL entry whose points are all in files.",
+        "Sequence number of the last WAL entry that is completely flushed to data files.",
     ),
     level(
         gauge::WAL_BACKLOG,
@@ -207,13 +207,16 @@ pub const TABLE: &[Metric] = &[
     ),
     level(
         gauge::MEMTABLE,
-        "Bytes of points in memory that are not in a file yet.",
+        "Size of the memtables (unflushed points) in bytes.",
     ),
     level(
         gauge::MEMTABLE_MAX,
-        "Bytes of points in memory at which writes wait and then get 503 (storage.cache_max_memory_mb).",
+        "Memtable size in bytes at which writes stall and then fail with 503 (storage.cache_max_memory_mb).",
     ),
-    counter(engine::FLUSH_RUNS, "Flushes from memory to files."),
+    counter(
+        engine::FLUSH_RUNS,
+        "Flushes of the memtables to data files.",
+    ),
     counter(
         engine::FLUSH_ERRORS,
         "Failed flushes. They are retried, and no data is lost.",
@@ -231,7 +234,7 @@ pub const TABLE: &[Metric] = &[
     level(gauge::FLUSHING, "1 while a flush is running."),
     counter(
         engine::VERSIONS_BEYOND_CLOCK,
-        "Writes from other nodes whose clock is too far ahead of the cluster time.",
+        "Writes replicated from a peer whose clock is too far ahead of the cluster time.",
     ),
     counter(engine::FILES_WRITTEN, "Parquet files written."),
     counter(
@@ -242,8 +245,9 @@ pub const TABLE: &[Metric] = &[
         engine::COMPACTION_RUNS,
         Kind::Counter,
         &["kind"],
-        "Compactions. kind: `tier` while a day receives writes, `settle` for a day at rest, `absorb` for late \
-         points, `widen` for small days, `split` for large files, `clean` for deleted points.",
+        "Compactions. kind: `tier` merges files of a day that still receives writes, `settle` is the final \
+         compaction of an idle day, `absorb` merges late points, `widen` combines days with little data, `split` \
+         splits large files, `clean` removes deleted points.",
     ),
     counter(
         engine::COMPACTION_ERRORS,
@@ -258,25 +262,25 @@ pub const TABLE: &[Metric] = &[
     counter(engine::COMPACTION_ROWS, "Rows written by compactions."),
     counter(
         engine::COMPACTION_BYTES_READ,
-        "Bytes of the files that compactions merged.",
+        "Bytes of input files read by compactions.",
     ),
     counter(
         engine::COMPACTION_BYTES_WRITTEN,
-        "Bytes of the files that compactions wrote.",
+        "Bytes of output files written by compactions.",
     ),
     counter(engine::COMPACTION_FILES, "Files merged by compactions."),
     level(
         engine::COMPACTION_DEBT,
-        "Files in excess of one per day, or per wider time range, that has files.",
+        "Compaction backlog: the number of files beyond one per partition (a day or a wider time range).",
     ),
     level(gauge::MERGING, "Compactions in progress."),
     level(
         gauge::FILES_DAMAGED,
-        "Files that compactions could not read and skip for an hour. The log names them.",
+        "Files that compaction could not read. They are skipped for an hour, and their paths are logged.",
     ),
     level(
         gauge::LOG_ENTRIES_LOST,
-        "Entries of a damaged WAL that could not be read at the last start.",
+        "WAL entries lost to corruption at the last startup.",
     ),
     level(
         gauge::FILES_ORPHANED,
@@ -284,15 +288,15 @@ pub const TABLE: &[Metric] = &[
     ),
     counter(
         engine::FILES_PUT_ASIDE,
-        "Damaged files that were quarantined. Their data is fetched from other nodes.",
+        "Corrupt files that were quarantined. Anti-entropy restores their points from peers.",
     ),
     counter(
         engine::SCRUB_BYTES,
-        "Bytes of files checked against their checksums. Each file is checked once a week.",
+        "Bytes verified by the scrub, which checks each data file against its checksums once a week.",
     ),
     counter(
         engine::FILES_DAMAGED,
-        "Damaged or missing files found by a start, a query, a compaction or the weekly check.",
+        "Corrupt or missing files detected at startup or by a query, a compaction or the scrub.",
     ),
     counter(
         engine::RETENTION_FILES,
@@ -304,46 +308,42 @@ pub const TABLE: &[Metric] = &[
     ),
     level(
         gauge::CLOCK_DOUBTED,
-        "1 while the wall clock is so far ahead of the expected time that expired points are not removed from the \
-         disk.",
+        "1 while retention enforcement is paused because the wall clock is far ahead of the expected time.",
     ),
     counter(
         mirror::BYTES_SENT,
-        "Bytes of files uploaded to the bucket (storage.backend = \"s3\").",
+        "Bytes of files uploaded to the S3 bucket (storage.backend = \"s3\").",
     ),
     counter(
         mirror::BYTES_READ,
-        "Bytes read from the bucket, for files that are no longer on the local disk.",
+        "Bytes read from the S3 bucket for files that were evicted from the local disk.",
     ),
     counter(
         mirror::FAILURES,
-        "Failed attempts to update the bucket. They are retried until they succeed.",
+        "Failed attempts to update the S3 bucket. They are retried until they succeed.",
     ),
     level(
         mirror::FILES_WAITING,
-        "Files waiting to be uploaded to the bucket.",
+        "Files waiting to be uploaded to the S3 bucket.",
     ),
     level(
         mirror::BYTES_WAITING,
-        "Bytes of files waiting to be uploaded to the bucket.",
+        "Bytes of files waiting to be uploaded to the S3 bucket.",
     ),
-    level(gauge::FILES, "Parquet files that contain points."),
-    level(
-        gauge::FILE_BYTES,
-        "Bytes of Parquet files that contain points.",
-    ),
+    level(gauge::FILES, "Data files (Parquet)."),
+    level(gauge::FILE_BYTES, "Total size of the data files in bytes."),
     level(gauge::DATABASES, "Databases."),
     level(
         gauge::MEASUREMENTS,
-        "Measurements, counted once for each retention policy that contains points of them.",
+        "Measurements, counted once for each retention policy in which they have points.",
     ),
     level(
         gauge::SERIES,
-        "Series, counted once for each retention policy that contains points of them.",
+        "Series, counted once for each retention policy in which they have points.",
     ),
     level(
         gauge::SERIES_OF_ONE,
-        "Series in the database that has the most.",
+        "Number of series in the database with the highest cardinality.",
     ),
     level(
         gauge::SERIES_MAX,
@@ -351,7 +351,7 @@ pub const TABLE: &[Metric] = &[
     ),
     level(
         gauge::TOMBSTONES,
-        "Deletes that queries still have to apply.",
+        "Tombstones: deletes that queries still have to apply.",
     ),
     level(
         gauge::TOMBSTONE_FILES,
@@ -361,7 +361,7 @@ pub const TABLE: &[Metric] = &[
         gauge::TOMBSTONE_BYTES,
         "Bytes of files that may contain deleted points.",
     ),
-    level(gauge::FOOTERS, "File footers in the cache."),
+    level(gauge::FOOTERS, "Parquet footers in the cache."),
     level(
         gauge::FOOTER_BYTES_MAX,
         "Maximum size of the footer cache in bytes (query.footer_cache_mb).",
@@ -375,13 +375,10 @@ pub const TABLE: &[Metric] = &[
         "Maximum size of the page cache in bytes (query.page_cache_mb).",
     ),
     level(gauge::PAGE_BYTES, "Size of the page cache in bytes."),
-    counter(
-        gauge::PAGE_HITS,
-        "Pages that queries found in the page cache.",
-    ),
+    counter(gauge::PAGE_HITS, "Page cache hits."),
     counter(
         gauge::PAGE_MISSES,
-        "Pages that queries had to read from files.",
+        "Page cache misses: pages that queries had to read from files.",
     ),
     counter(gauge::QUERY_REQUESTS, "Requests to /query."),
     metric(
@@ -405,7 +402,7 @@ pub const TABLE: &[Metric] = &[
     counter(summary::QUERY_ROWS, "Rows returned by statements."),
     counter(
         summary::QUERY_BYTES,
-        "Bytes read by statements: of decoded columns, or of the files that the embedded engine reads.",
+        "Bytes read by statements: decoded column bytes for the direct reader, file bytes for embedded ClickHouse.",
     ),
     level(gauge::QUERIES_RUNNING, "Query requests in progress."),
     level(
@@ -415,22 +412,22 @@ pub const TABLE: &[Metric] = &[
     level(gauge::QUERIES_WAITING, "Query requests waiting to execute."),
     level(
         gauge::CHDB_SIZE,
-        "Connections to the embedded engine (chdb.pool_size).",
+        "Connections to the embedded ClickHouse (chdb.pool_size).",
     ),
     level(
         gauge::CHDB_BUSY,
-        "Connections to the embedded engine that are executing a scan.",
+        "Connections to the embedded ClickHouse that are executing a scan.",
     ),
     level(
         gauge::CHDB_WAITING,
-        "Scans waiting for a connection to the embedded engine.",
+        "Scans waiting for a connection to the embedded ClickHouse.",
     ),
     metric(
         query::metrics::SCAN_SECONDS,
         Kind::Histogram(SECONDS),
         &[],
-        "Duration of a scan in the embedded engine in seconds, including the wait for a connection and reading the \
-         result.",
+        "Duration of a scan in the embedded ClickHouse in seconds, including the wait for a connection and reading \
+         the result.",
     ),
     level(gauge::STATEMENTS, "Entries in the statement summary."),
     level(
@@ -442,7 +439,7 @@ pub const TABLE: &[Metric] = &[
     counter(
         gauge::CQ_SKIPPED,
         "Intervals that continuous queries skipped, because they are older than continuous_queries.catch_up_max or \
-         their points are gone.",
+         their points no longer exist.",
     ),
     level(gauge::CQ_RUNNING, "Continuous queries in progress."),
     level(
@@ -484,9 +481,9 @@ pub fn document() -> String {
          \x20   scrape_configs:\n\
          \x20     - job_name: hyperbytedb\n\
          \x20       static_configs: [{targets: ['127.0.0.1:8086']}]\n\n\
-         Labels have few values, and these do not depend on what clients send: they never contain the name of a\n\
-         database or measurement, or the text of a query. Gauges show the state at the time of the scrape. A gauge\n\
-         whose value is locked at that time keeps its last value.\n\n\
+         Labels have low cardinality and do not depend on client input: they never contain a database name, a\n\
+         measurement name or query text. Gauges show the state at the time of the scrape. If reading a value would\n\
+         have to wait for a lock, the gauge repeats its previous value.\n\n\
          This page is generated from `hyperbytedb/crates/node/src/monitor/metrics/table.rs`. A test compares it with\n\
          that table and with the response of a node.\n\n\
          | Name | Type | Labels | Description |\n|---|---|---|---|\n",
@@ -511,7 +508,7 @@ pub fn document() -> String {
             metric.help
         );
     }
-    text.push_str("\n## Buckets\n\n");
+    text.push_str("\n## Histogram buckets\n\n");
     for metric in TABLE {
         if let Kind::Histogram(buckets) = metric.kind {
             let bounds: Vec<String> = buckets.iter().map(ToString::to_string).collect();
@@ -530,7 +527,7 @@ mod tests {
     #[test]
     fn names_follow_the_rules_of_prometheus() {
         let names: BTreeSet<&str> = TABLE.iter().map(|metric| metric.name).collect();
-        assert_eq!(names.len(), TABLE.len(), "a name stands there twice");
+        assert_eq!(names.len(), TABLE.len(), "duplicate metric name");
         for metric in TABLE {
             let name = metric.name;
             assert!(name.starts_with("hyperbytedb_"), "{name}");

@@ -84,7 +84,7 @@ impl<'a> Lines<'a> {
 /// The range of the target, and whether the version is HTTP/1.1. All spaces except the first and the last belong to the
 /// target.
 fn request_line(line: &[u8]) -> Result<(Range<usize>, bool), HeadError> {
-    let malformed = HeadError::Malformed("the first line is no request");
+    let malformed = HeadError::Malformed("invalid request line");
     let begin = memchr(b' ', line).ok_or(malformed)? + 1;
     let method = &line[..begin - 1];
     if method.is_empty() || !method.iter().all(|byte| is_token(*byte)) {
@@ -115,15 +115,13 @@ impl Fields {
     fn add(&mut self, line: &[u8]) -> Result<(), HeadError> {
         self.count += 1;
         if matches!(line[0], b' ' | b'\t') {
-            return Err(HeadError::Malformed("a header over several lines"));
+            return Err(HeadError::Malformed("a header folded over several lines"));
         }
         let colon = memchr(b':', line).ok_or(HeadError::Malformed("a header without a colon"))?;
         let (name, value) = (&line[..colon], &line[colon + 1..]);
         let has_room = (1..=NAME_BYTES_MAX).contains(&name.len());
         if !has_room || !name.iter().all(|byte| is_token(*byte)) {
-            return Err(HeadError::Malformed(
-                "a header without a name, or with a character that no name may have",
-            ));
+            return Err(HeadError::Malformed("empty or invalid header name"));
         }
         if !value.iter().all(|byte| is_value(*byte)) {
             return Err(HeadError::Malformed("a control character in a header"));
@@ -138,7 +136,7 @@ impl Fields {
     }
 
     fn add_length(&mut self, value: &[u8]) -> Result<(), HeadError> {
-        let malformed = HeadError::Malformed("a Content-Length that is no length");
+        let malformed = HeadError::Malformed("invalid Content-Length");
         if value.is_empty() || !value.iter().all(u8::is_ascii_digit) {
             return Err(malformed);
         }
@@ -146,7 +144,7 @@ impl Fields {
         let length = text.parse().map_err(|_| malformed)?;
         match self.length.replace(length) {
             Some(other) if other != length => {
-                Err(HeadError::Malformed("several different Content-Length"))
+                Err(HeadError::Malformed("conflicting Content-Length headers"))
             }
             _ => Ok(()),
         }

@@ -17,8 +17,8 @@ pub enum Note {
     Refused(HeadError),
 }
 
-/// The notes of an HTTP/1 connection, whose requests begin in the order of their heads. The read-ahead of the HTTP
-/// library bounds their number.
+/// The annotations of an HTTP/1 connection, whose requests begin in the order of their heads. The read-ahead of the
+/// HTTP library bounds their number.
 #[derive(Debug, Default)]
 pub struct Notes {
     state: Mutex<State>,
@@ -30,7 +30,7 @@ pub struct Notes {
 struct State {
     /// The number of requests that have begun.
     begun: u64,
-    /// Each note with the number of its request, counted from 1.
+    /// Each annotation with the number of its request, counted from 1.
     notes: VecDeque<(u64, Note)>,
 }
 
@@ -39,7 +39,7 @@ impl Notes {
         self.state.lock().notes.push_back((number, note));
     }
 
-    /// Called when the next request begins; returns its note, if there is one.
+    /// Called when the next request begins; returns its annotation, if there is one.
     pub fn request_begins(&self) -> Option<Note> {
         let mut state = self.state.lock();
         state.begun += 1;

@@ -197,7 +197,7 @@ impl<T: AsyncRead + Unpin> AsyncRead for HeadReader<T> {
                 // disconnected.
                 End::Refused => return Poll::Pending,
                 End::Broken => {
-                    let text = "the body is no chunked body";
+                    let text = "invalid chunked encoding in the request body";
                     return Poll::Ready(Err(io::Error::new(io::ErrorKind::InvalidData, text)));
                 }
             }

@@ -100,7 +100,7 @@ fn check_bytes(target: &[u8], query_at: usize) -> Result<(), HeadError> {
     // Two versions in one line: a proxy in front of this server may have used the first one.
     if memmem::find(target, b" HTTP/").is_some() {
         return Err(HeadError::Malformed(
-            "a second HTTP version in the first line",
+            "a second HTTP version in the request line",
         ));
     }
     Ok(())
@@ -111,7 +111,9 @@ fn check_form(target: &[u8]) -> Result<(), HeadError> {
     if target.starts_with(b"/") || target == b"*" || Uri::try_from(target).is_ok() {
         return Ok(());
     }
-    Err(HeadError::Malformed("what is asked for is no URL"))
+    Err(HeadError::Malformed(
+        "the request target is not a valid URL",
+    ))
 }
 
 fn encoded(target: &[u8], range: Range<usize>) -> Vec<u8> {

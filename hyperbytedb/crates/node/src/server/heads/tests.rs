@@ -1,5 +1,5 @@
-//! Tests the head reader with arbitrary bytes, split at arbitrary places, and against the HTTP library, which must find
-//! the same requests in the output.
+//! Tests the head reader with arbitrary bytes, split at arbitrary offsets, and against the HTTP library, which must
+//! find the same requests in the output.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -26,7 +26,7 @@ const LIMITS: HeadLimits = HeadLimits {
     headers: 100,
 };
 
-/// Returns its pieces one at a time, then the end of the stream.
+/// Returns its chunks one at a time, then the end of the stream.
 struct Pieces(VecDeque<Vec<u8>>);
 
 impl AsyncRead for Pieces {
@@ -47,7 +47,7 @@ impl AsyncRead for Pieces {
     }
 }
 
-/// The output for the HTTP library, how it ended, and the notes.
+/// The output for the HTTP library, how it ended, and the annotations.
 #[derive(Debug, PartialEq)]
 struct Told {
     bytes: Vec<u8>,
@@ -82,7 +82,7 @@ fn whole(bytes: &[u8]) -> Told {
     told(vec![bytes.to_vec()], 64 << 10)
 }
 
-/// Splits bytes at the given places.
+/// Splits bytes at the given offsets.
 fn cut(bytes: &[u8], mut places: Vec<usize>) -> Vec<Vec<u8>> {
     places
         .iter_mut()
@@ -205,7 +205,7 @@ proptest! {
     }
 }
 
-/// Both directions of a connection: reads return the pieces, writes are discarded.
+/// Both directions of a connection: reads return the chunks, writes are discarded.
 struct Connection(HeadReader<Pieces>);
 
 impl AsyncRead for Connection {
@@ -236,7 +236,7 @@ impl AsyncWrite for Connection {
     }
 }
 
-/// The requests that the HTTP library finds, each as path, note and body.
+/// The requests that the HTTP library finds, each as path, annotation and body.
 async fn served(pieces: Vec<Vec<u8>>) -> Vec<(String, Option<String>, Vec<u8>)> {
     let notes = Arc::<Notes>::default();
     let pieces = Pieces(pieces.into());
@@ -362,7 +362,7 @@ proptest! {
         let expected = expected(&bytes);
         for (at, (path, note, body)) in found.iter().enumerate() {
             if note.is_some() {
-                // A refusal must be the last one.
+                // A rejection must be the last one.
                 prop_assert_eq!(at + 1, found.len());
                 continue;
             }
@@ -386,7 +386,7 @@ fn a_refused_head_keeps_its_place_and_nothing_is_read_behind_it() {
     assert!(told.bytes.starts_with(b"GET /a HTTP/1.1\r\n\r\nGET / HTTP"));
     assert!(is_refused(
         &told,
-        HeadError::Malformed("a header without a name, or with a character that no name may have")
+        HeadError::Malformed("empty or invalid header name")
     ));
 }
 

@@ -1,4 +1,4 @@
-//! Tests the messages of refusals. Each was recorded from InfluxDB.
+//! Tests the error messages. Each was recorded from InfluxDB.
 
 use super::*;
 

@@ -12,7 +12,7 @@ fn lines_may_end_as_on_windows() {
         found,
         decode(windows.replace('\r', "").as_bytes(), &options)
     );
-    // Within a string it is a part of it.
+    // Inside a string, the carriage return is data.
     let found = decode(b"m s=\"a\r\nb\" 1\r\n", &options);
     assert_eq!(found, decode(b"m s=\"a\r\nb\" 1", &options));
 }

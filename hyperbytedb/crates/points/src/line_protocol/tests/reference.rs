@@ -2,7 +2,7 @@
 //!
 //! The two differ on purpose where InfluxDB 3 differs from 1.x, so the generated lines avoid these cases. The crate
 //! reads `\\` in a name as one backslash (1.x keeps both), keeps the backslash of `\=` in a measurement and of `\"` in
-//! a field key, ends names at tabs, refuses `1.` and `.5`, accepts empty tag values and duplicate tags, and does not
+//! a field key, ends names at tabs, rejects `1.` and `.5`, accepts empty tag values and duplicate tags, and does not
 //! scale or check timestamps.
 
 use std::collections::BTreeMap;

@@ -7,9 +7,9 @@ use crate::expression::column::Column;
 
 /// A column, examined once so that its cells need fewer checks.
 pub enum Cells<'a> {
-    /// None is null.
+    /// No value is null.
     Integers(&'a [i64]),
-    /// None needs an escape.
+    /// No value needs escaping.
     PlainTexts(&'a StringArray),
     Other,
 }

@@ -113,7 +113,8 @@ fn push_reference(
             .map(|at| format!("f{at}")),
         None => None,
     };
-    let place = place.ok_or_else(|| QueryError::Internal(format!("{name} is not resolved")))?;
+    let place =
+        place.ok_or_else(|| QueryError::Internal(format!("unresolved reference {name}")))?;
     out.push_str(&place);
     Ok(())
 }

@@ -277,7 +277,7 @@ fn schema_of(scan: &Scan) -> SchemaRef {
 fn conform(batch: &RecordBatch, schema: &SchemaRef) -> Result<RecordBatch, QueryError> {
     let fail = |error: arrow_schema::ArrowError| {
         QueryError::Internal(format!(
-            "the engine's answer has an unexpected form: {error}"
+            "ClickHouse returned a result with an unexpected schema: {error}"
         ))
     };
     let mut arrays: Vec<ArrayRef> = Vec::with_capacity(batch.num_columns());

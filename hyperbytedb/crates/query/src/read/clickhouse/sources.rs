@@ -31,7 +31,7 @@ static NAMES: AtomicU64 = AtomicU64::new(0);
 /// Collects all sources of the view.
 ///
 /// # Errors
-/// When a file is missing or damaged.
+/// When a file is missing or corrupt.
 pub fn sources_of(view: &Arc<ReadView>, layout: &Arc<Layout>) -> Result<Sources, StorageError> {
     let mut sources = Sources {
         selects: Vec::new(),

@@ -91,7 +91,7 @@ fn rows_query(
     let direction = if scan.descending { " DESC" } else { "" };
     let mut order = dimensions.clone();
     order.push(format!("t{direction}"));
-    // Points of different series with equal times are ordered too, so that repeated queries return the same answer.
+    // Points of different series with equal times are ordered too, so that repeated queries return the same result.
     let nulls = if scan.descending { "LAST" } else { "FIRST" };
     for at in scan.output.texts_in_front() {
         let column = fields.iter().chain(tags).nth(at);

@@ -357,7 +357,7 @@ impl<P: Pick> Picks<P> {
         }
     }
 
-    /// Returns true if `new` is preferred over `held`: the earlier of equal extremes, or the larger of two values at
+    /// Returns true if `new` is preferred over `current`: the earlier of equal extremes, or the larger of two values at
     /// the same time.
     fn prefers(&self, new: (i64, &P::Value), held: (i64, &P::Value)) -> bool {
         let ((time, value), (held_time, held_value)) = (new, held);

@@ -56,7 +56,7 @@ struct Plan<'a> {
 /// Computes the aggregates; `None` if there are none.
 ///
 /// # Errors
-/// When a file is damaged, or a limit of the query is reached.
+/// When a file is corrupt, or a limit of the query is reached.
 pub fn aggregate(
     scan: &Scan,
     window: Option<Window>,

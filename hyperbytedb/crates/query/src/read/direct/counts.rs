@@ -32,7 +32,7 @@ pub fn are_all(output: &Output) -> bool {
 /// field. `fields` are the indices of the calls' fields in the layout.
 ///
 /// # Errors
-/// When the file is missing or damaged.
+/// When the file is missing or corrupt.
 pub fn of_file(
     units: &ScanUnits,
     unit: &FilePart,

@@ -75,7 +75,7 @@ pub enum Source {
 /// do not reach as far are skipped for it. If all servers report regularly, this reads only the last of many files.
 ///
 /// # Errors
-/// When a file is missing or damaged, or the scan reads too much for a request that runs inline.
+/// When a file is missing or corrupt, or the scan reads too much for a request that runs inline.
 pub fn read(
     units: &ScanUnits,
     end: End,
@@ -203,7 +203,7 @@ impl Settled {
                 };
                 row.map(|row| self.end.nearness(rows.times[row]))
             });
-            // `None` is the smallest, so a single column without a value leaves the series unsettled.
+            // `None` is the smallest, so a single column without a value leaves the series incomplete.
             if let Some(Some(nearest)) = at.min() {
                 let held = self.nearest.entry(series).or_insert(nearest);
                 *held = nearest.max(*held);
@@ -229,7 +229,7 @@ impl Settled {
 /// are outside the query's range, or the rows must be merged with others.
 ///
 /// # Errors
-/// When the file is missing or damaged.
+/// When the file is missing or corrupt.
 pub fn of_file(
     view: &ReadView,
     unit: &FilePart,
@@ -308,7 +308,7 @@ mod tests {
         assert!(tell(&rows(vec![], vec![]), 0, &[]));
     }
 
-    /// A series is settled up to its farthest column, and only for sources that do not reach as close to the end.
+    /// A series is complete up to its farthest column, and only for sources that do not reach as close to the end.
     #[test]
     fn series_are_settled_by_a_value_of_each_column() {
         let mut one = rows(vec![1, 1, 2, 3], vec![Some(1), None, None, Some(4)]);

@@ -1,4 +1,4 @@
-//! Reads the first or the last rows of each group, as `LIMIT` wants them. Reads only the ends of the series, and only
+//! Reads the first or the last rows of each group, for `LIMIT`. Reads only the ends of the series, and only
 //! from sources that may contain such rows.
 
 use std::collections::HashMap;
@@ -60,7 +60,7 @@ impl Nearest {
     /// that are closer.
     ///
     /// # Errors
-    /// When a file is missing or damaged, or the scan reads too much for a request that runs inline.
+    /// When a file is missing or corrupt, or the scan reads too much for a request that runs inline.
     pub fn read(
         self,
         units: &ScanUnits,
@@ -257,7 +257,7 @@ impl<'a> Found<'a> {
         }
     }
 
-    /// Settles the groups that need nothing from sources that reach only this close to the end. Returns true if there
+    /// Completes the groups that need nothing from sources that reach only this close to the end. Returns true if there
     /// were any.
     fn settle(&mut self, reach: i64) -> bool {
         let before = self.nearest.len();
@@ -271,7 +271,7 @@ impl<'a> Found<'a> {
         self.nearest.len() < before
     }
 
-    /// The given series that belong to settled groups.
+    /// The given series that belong to complete groups.
     fn settled(&self, series: &SeriesSet) -> SeriesSet {
         let is_settled = |series: &SeriesId| {
             let settled = self.settled.get(self.groups.of(*series) as usize);

@@ -51,7 +51,7 @@ struct RangeReader {
     limited: Option<(usize, u64)>,
 }
 
-/// Reads the points of a scan in ranges. `whole` are the units of the whole scan.
+/// Reads the points of a scan in ranges. `all_units` are the units of the whole scan.
 pub fn ranges(
     engine: Arc<Engine>,
     scan: &Scan,

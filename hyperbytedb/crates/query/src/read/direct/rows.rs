@@ -58,7 +58,7 @@ struct Place {
 /// Buffers the rows and returns them in order.
 ///
 /// # Errors
-/// When a file is damaged, or a limit of the query is reached.
+/// When a file is corrupt, or a limit of the query is reached.
 pub fn rows(
     scan: &Scan,
     fields: &[FieldRef],
@@ -115,7 +115,7 @@ fn rows_of_unit(
     let field = |field: &FieldRef| match units.layout.field(&field.name, field.field_type) {
         Some(at) => field_array(&units.layout.fields[at], rows).map_err(|e| arrow_error(&e)),
         None => Err(QueryError::Internal(format!(
-            "{} is not in the layout",
+            "field {} is missing from the scan layout",
             field.name
         ))),
     };
@@ -208,8 +208,8 @@ impl Ranks {
         Self { tags, of, texts }
     }
 
-    /// The values of some tags by rank, and the ranks of some series. Series are ordered by the values of `first`, then
-    /// by their keys.
+    /// The values of some tags by rank, and the ranks of some series. Series are ordered by the values of
+    /// `leading_tags`, then by their keys.
     fn of_series(
         all: &SeriesIndex,
         series: Vec<SeriesId>,

@@ -309,8 +309,7 @@ impl<T: ArrowPrimitiveType<Native: Number>> Accumulate for Deviations<T> {
     fn finish(&mut self, order: &[usize], _with_time: bool) -> Vec<ArrayRef> {
         let deviation = |slot: &usize| {
             let moments = self.slots.get(*slot).filter(|own| own.count > 0.0)?;
-            // A single value yields 0
-            // 0, which is NaN.
+            // A single value yields 0 / 0, which is NaN.
             Some((moments.squares / (moments.count - 1.0)).sqrt())
         };
         vec![Arc::new(

@@ -60,7 +60,7 @@ impl ScanUnits {
     /// `None` if the measurement does not exist.
     ///
     /// # Errors
-    /// When the database or the policy does not exist, a file is missing or damaged, or listing the units takes too
+    /// When the database or the policy does not exist, a file is missing or corrupt, or listing the units takes too
     /// long for a request that runs inline.
     pub fn open(
         engine: &Engine,
@@ -157,7 +157,7 @@ impl ScanUnits {
         Ok((list, rows))
     }
 
-    /// The cost of answering from the units, in rows that are added to an answer.
+    /// The cost of executing the scan, in rows that are added to a result.
     #[must_use]
     pub fn cost(&self, output: &Output) -> u64 {
         match output {
@@ -192,7 +192,7 @@ impl ScanUnits {
     /// time.
     ///
     /// # Errors
-    /// When a file is missing or damaged.
+    /// When a file is missing or corrupt.
     pub fn read(&self, unit: &ScanUnit, budget: &ScanBudget) -> Result<Vec<Arc<Rows>>, QueryError> {
         if let (ScanUnit::File(unit), Some(filter)) = (unit, &self.filter)
             && let Some(rows) = filter.read(unit, &self.view, &self.layout, budget)?
@@ -221,7 +221,7 @@ impl ScanUnits {
     /// Reads a time slice of the view, or of some of its series.
     ///
     /// # Errors
-    /// When a file is missing or damaged.
+    /// When a file is missing or corrupt.
     pub fn slice(
         &self,
         view: &ReadView,

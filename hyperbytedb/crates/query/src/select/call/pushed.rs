@@ -129,7 +129,7 @@ fn wants_time(leaf: &Leaf) -> bool {
     is_top || (leaf.buckets.every == 0 && is_selector())
 }
 
-/// The position of a leaf's values among the columns of the answer.
+/// The position of a leaf's values among the columns of the result.
 enum Place {
     /// The table lacks the field, so there is no column.
     Missing(Option<DataType>),
@@ -305,7 +305,7 @@ fn series(block: &Block, place: &Place, unbounded: bool) -> Result<Series, Query
     let column =
         |place: usize| {
             block.columns.get(place).cloned().ok_or_else(|| {
-                QueryError::Internal("a reader delivered too few columns".to_owned())
+                QueryError::Internal("scan reader returned too few columns".to_owned())
             })
         };
     let mut times: Vec<i64> = block.times.to_vec();

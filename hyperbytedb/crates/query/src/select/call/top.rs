@@ -68,8 +68,8 @@ pub(super) fn groups<'a>(
     ))
 }
 
-/// Converts the points of a finer group to rows of the statement's group: the value, then the tags at `places` of the
-/// finer group's key.
+/// Converts the points of a finer group to rows of the statement's group: the value, then the tags at `tag_indices`
+/// of the finer group's key.
 fn block_of(group: &Group, own: usize, places: &[usize]) -> Block {
     let GroupKey { name, values } = &*group.key;
     let series = &group.leaves[0];

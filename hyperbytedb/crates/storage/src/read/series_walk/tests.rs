@@ -1,4 +1,4 @@
-//! A walk writes the same rows into a file as one merge of all rows at once.
+//! A streaming merge writes the same rows into a file as one merge of all rows at once.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -183,7 +183,7 @@ fn seen(rows: &Rows) -> Seen {
         });
         let place = (rows.series[row], rows.times[row]);
         let before = seen.insert(place, (rows.version(row), values.collect()));
-        assert!(before.is_none(), "{place:?} stands there twice");
+        assert!(before.is_none(), "{place:?} occurs twice");
     }
     seen
 }
@@ -201,7 +201,7 @@ fn read_all(data: &DataFiles, file: &FileEntry, index: &SeriesIndex) -> Rows {
         .unwrap()
 }
 
-/// Merges files and a run into one file by a walk, and returns its contents.
+/// Merges files and a run into one file by a streaming merge, and returns its contents.
 fn walked(walk: Walk<'_>, path: &str, group_rows: usize, keep_versions: bool) -> FileEntry {
     let fields = (0..).zip(walk.columns).map(|(id, own)| FieldColumn {
         id,
@@ -321,7 +321,10 @@ fn check(seed: u64, long: bool, files: usize, rows_max: u64, group_rows: usize) 
         let differs = read
             .iter()
             .find(|(place, of)| expected.get(place) != Some(of));
-        assert_eq!(differs, None, "seed {seed}: not what the law says");
+        assert_eq!(
+            differs, None,
+            "seed {seed}: differs from the reference merge"
+        );
         assert_eq!(read.len(), expected.len(), "seed {seed}");
     }
 }

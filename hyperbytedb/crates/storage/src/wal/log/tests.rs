@@ -80,7 +80,10 @@ fn bytes_below(path: &Path, bound: u64) -> u64 {
         if bytes < bound {
             return bytes;
         }
-        assert!(std::time::Instant::now() < deadline, "{bytes} bytes stay");
+        assert!(
+            std::time::Instant::now() < deadline,
+            "{bytes} bytes remain on disk"
+        );
         std::thread::sleep(std::time::Duration::from_millis(5));
     }
 }
@@ -157,7 +160,10 @@ fn what_the_database_keeps_of_itself_does_not_grow_with_truncations() {
         .map(|metadata| metadata.len())
         .sum();
     // RocksDB's own log would have grown to 900 KB by now.
-    assert!(bytes < 64 << 10, "{bytes} bytes of notes");
+    assert!(
+        bytes < 64 << 10,
+        "{bytes} bytes of RocksDB logs and manifests"
+    );
 }
 
 #[test]

@@ -94,7 +94,7 @@ fn a_view_stays_until_its_batches_are_dropped_and_the_engine_has_ended() {
     let mut rows = 0;
     for batch in batches.by_ref() {
         rows += batch.expect("a batch").num_rows();
-        assert!(kept.upgrade().is_some(), "let go after {rows} rows");
+        assert!(kept.upgrade().is_some(), "released after {rows} rows");
     }
     assert_eq!(rows, ROWS);
     assert!(kept.upgrade().is_some());
