@@ -40,13 +40,13 @@ impl Target {
         let wrong = |what: &str| Err(format!("{:?} {what}", crate::secrets::redact_url(endpoint)));
         let uri: hyper::Uri = match endpoint.parse() {
             Ok(uri) => uri,
-            Err(_) => return wrong("is no URL such as http://127.0.0.1:4318"),
+            Err(_) => return wrong("is not a URL such as http://127.0.0.1:4318"),
         };
         if uri.scheme_str() != Some("http") {
-            return wrong("must begin with http:// (there is no TLS to collectors)");
+            return wrong("must begin with http:// (TLS to collectors is not supported)");
         }
         let Some(host) = uri.host().filter(|host| !host.is_empty()) else {
-            return wrong("names no host");
+            return wrong("has no host");
         };
         Ok(Self {
             authority: format!("{host}:{}", uri.port_u16().unwrap_or(4318)),

@@ -1,5 +1,4 @@
-//! The keys of `[server]` and `[rate_limit]` as the accepting side and the layers take
-//! them.
+//! Converts the keys of `[server]` and `[rate_limit]` to the settings of the HTTP server and its layers.
 
 use std::time::Duration;
 
@@ -25,7 +24,7 @@ impl Server {
         })
     }
 
-    /// Bytes of a body after decompression.
+    /// The maximum size of a body after decompression.
     #[must_use]
     pub fn plain_body_bytes_max(&self) -> usize {
         match self.max_decompressed_body_size_bytes {
@@ -43,14 +42,14 @@ impl Server {
 }
 
 impl RateLimit {
-    /// Requests a second, if they are limited.
+    /// The maximum number of requests per second, if rate limiting is on.
     #[must_use]
     pub fn per_second(&self) -> Option<u64> {
         self.enabled.then_some(self.max_requests_per_second)
     }
 }
 
-/// Reports values that make no sense.
+/// Reports invalid values.
 pub fn check(config: &Config, check: &mut impl FnMut(bool, String)) {
     let server = &config.server;
     if let Err(error) = AllowedOrigins::parse(&server.allowed_origins) {
@@ -73,7 +72,7 @@ pub fn check(config: &Config, check: &mut impl FnMut(bool, String)) {
             >= server
                 .max_body_size_bytes
                 .saturating_add(server.plain_body_bytes_max()),
-        "server.body_memory_max_mb: must hold at least one body of server.max_body_size_bytes and what it is after decompression, server.max_decompressed_body_size_bytes"
+        "server.body_memory_max_mb: must hold at least one body both as sent (server.max_body_size_bytes) and decompressed (server.max_decompressed_body_size_bytes)"
             .into(),
     );
     check(

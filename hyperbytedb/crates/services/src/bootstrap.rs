@@ -34,10 +34,12 @@ pub enum FirstStartError {
         path: PathBuf,
         error: std::io::Error,
     },
-    #[error("INFLUXDB_{0} has to be given in a cluster: each node would make another one")]
+    #[error(
+        "INFLUXDB_{0} must be set in a cluster, because each node would generate a different password"
+    )]
     NoPassword(String),
     /// The statement itself is left out, since it may contain a password.
-    #[error("{asked_by}: there is no statement that can be understood at {place}")]
+    #[error("{asked_by}: cannot parse the statement at {place}")]
     Statement { asked_by: String, place: String },
 }
 type Result<T> = std::result::Result<T, FirstStartError>;
@@ -48,7 +50,7 @@ pub struct FirstStart {
     statements: Vec<Statement>,
 }
 
-/// The text of some statements, and its origin.
+/// The origin of some statements (a variable or a script), and their text.
 type Text = (String, String);
 
 /// Generates a password for a variable that is not set, and reports it.
@@ -143,7 +145,7 @@ impl FirstStart {
     }
 }
 
-/// The statements that the variables ask for.
+/// The statements that the variables specify.
 fn statements(
     value: &dyn Fn(&str) -> Option<String>,
     with_users: bool,
@@ -224,7 +226,7 @@ fn scripts(directory: &Path) -> Result<Vec<Text>> {
             continue;
         }
         let text = fs::read_to_string(&path);
-        let text = text.map_err(|error| unreadable("a first start", &path, error))?;
+        let text = text.map_err(|error| unreadable("init script", &path, error))?;
         texts.push((name, text));
     }
     Ok(texts)

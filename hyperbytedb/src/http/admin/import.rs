@@ -19,7 +19,7 @@ use crate::http::v1::write;
 /// `POST /api/v1/import?db=…`.
 ///
 /// # Errors
-/// When the user may not write, the database does not exist, or the file is none that can be imported.
+/// When the user may not write, the database does not exist, or the file cannot be imported.
 pub async fn handle(
     service: Authorize<WriteService>,
     request: &mut Received,

@@ -20,7 +20,7 @@ use crate::http::common::response::AnswerBody;
 use crate::http::dispatch::{check_head, count_answer, count_request};
 use crate::http::route_table::{self, Access};
 
-/// Requires credentials where a route needs them. Also refuses every request that can be refused by its head alone,
+/// Requires credentials where a route needs them. Also rejects every request that can be rejected by its head alone,
 /// before its body is read.
 #[derive(Clone)]
 pub struct HttpGate {

@@ -19,7 +19,7 @@ use crate::http::common::request::{Parameters, Received};
 use crate::http::common::response::{Answer, no_content};
 use crate::http::common::target::Target;
 
-/// The header of writes that bring the history of another database.
+/// The header that marks an import of historical data from another database.
 const IMPORTED: &str = "x-hyperbytedb-import";
 
 /// Stores the points of an InfluxDB 1.x request.
@@ -92,7 +92,7 @@ fn is_copy(identity: &Identity) -> bool {
     identity.name() == Some(COPY_USER)
 }
 
-/// The part that a write has in a migration.
+/// The role of a write in a migration, if it has one.
 fn migrated(request: &Received, origin: Origin) -> Result<Option<MigratedWrite>, HttpError> {
     if is_copy(&request.identity) {
         return Ok(Some(MigratedWrite::Copy));
@@ -103,7 +103,7 @@ fn migrated(request: &Received, origin: Origin) -> Result<Option<MigratedWrite>,
     match run.parse() {
         Ok(version) if origin == Origin::Imported => Ok(Some(MigratedWrite::Run(Version(version)))),
         _ => Err(HttpError::Parameter(format!(
-            "migration_run takes the number of a run, and needs the header {IMPORTED}"
+            "migration_run must be a run number and requires the header {IMPORTED}"
         ))),
     }
 }

@@ -27,7 +27,7 @@ pub(crate) async fn wait_for_capacity(state: &EngineState) -> Result<()> {
     })
 }
 
-/// Waits until flushes have made room, at most for `write_wait`. Returns true if there is room.
+/// Waits until flushes have freed memory, at most for `write_wait`. Returns true if enough is free.
 async fn wait_for_memory(state: &EngineState) -> bool {
     let began = state.monotonic.now();
     loop {
